@@ -49,9 +49,9 @@ impl Reconciler {
         for action in step(&mut chain.machine, &mut moment) {
             self.carry_out(at, action);
         }
-        let chain = &mut self.chains[at];
+        let chain = &self.chains[at];
         if chain.machine.settling().is_some() {
-            chain.stop_waiting(now);
+            self.stop_waiting(at, now);
         } else if was_unsettled {
             tracing::warn!(
                 virtual_cluster = chain.id.name(),
@@ -72,8 +72,8 @@ impl Reconciler {
         let now = self.around.clock.now();
         match action {
             Action::Fence { generation } => {
+                self.stop_waiting(at, now);
                 let chain = &mut self.chains[at];
-                chain.stop_waiting(now);
                 if let Some(passthrough) = &mut chain.passthrough {
                     passthrough.planned = chain.machine.planned().is_some();
                 }

@@ -271,7 +271,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
         chain: chain.clusters.clone(),
         active: active(chain),
         pinned: chain.machine.pinned(),
-        open_transactions: chain.open_transactions(now),
+        open_transactions: chain.open_transactions(&reconciler.chains, now),
         switching_to: chain.machine.parting().cloned(),
         failback: chain.machine.failback().map(|(at, to)| FailbackStatus {
             to,

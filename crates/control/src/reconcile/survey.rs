@@ -54,7 +54,7 @@ impl Reconciler {
         let connections = metrics.map_or(0, |(_, m)| m.connections.value());
         let behind = self.fleet.iter().flat_map(|fleet| fleet.member.behind(fleet.state.generation));
         let instances_behind = behind.cloned().collect();
-        let open_transactions = chain.open_transactions(self.around.clock.now());
+        let open_transactions = chain.open_transactions(&self.chains, self.around.clock.now());
         let resets =
             chain.passthrough.is_none() && chain.one_log.is_none() && !chain.replication.keeps_offsets();
         let one_log = super::publish::one_log(chain, &self.clusters);

@@ -8,7 +8,10 @@
 //! A producer that aborts a transaction of another cluster gets an id from the active cluster. That request needs the producer's time-out,
 //! which usually arrived on another connection.
 
-use crate::producers::{holders::Holders, pending::PendingOffsets};
+use crate::producers::{
+    holders::{Holders, Identity},
+    pending::PendingOffsets,
+};
 use std::{
     collections::{HashMap, VecDeque},
     sync::{Mutex, MutexGuard, PoisonError},
@@ -97,6 +100,14 @@ impl Commits {
     /// Ends the doubt: the commit was answered, or its producer aborts.
     pub fn settled(&self, producer: i64) {
         self.table().retain(|id| *id != producer);
+    }
+
+    /// The transaction of a producer has ended. That of a zombie says nothing of its successor's.
+    pub(crate) fn ended(&self, producer: Identity) {
+        if !self.holders.has_later_epoch(producer) {
+            self.settled(producer.id);
+        }
+        self.holders.ended(producer);
     }
 
     /// Whether the outcome of a producer's commit is unknown.

@@ -48,8 +48,8 @@ struct Table {
     /// In a mesh: producers whose successors have other ids, oldest first. No coordinator would fence them.
     replaced: VecDeque<Identity>,
     bytes: usize,
-    /// No transaction may begin.
-    held: bool,
+    /// The chains on which no transaction may begin.
+    held: BTreeSet<usize>,
     /// Topics that are being migrated. Their producers may begin no transaction.
     leaving: BTreeSet<Arc<str>>,
     leaving_since: Now,
@@ -187,8 +187,7 @@ impl Holders {
             // Other instances would not know a renewed id, and may have seen a transaction begin.
             return Next::Lost;
         }
-        // Other chains of a mesh do not wait for the home chain.
-        let held = (table.held && ProducerIds::chain_of(term) == 0) || table.is_leaving(producer.id);
+        let held = table.held.contains(&ProducerIds::chain_of(term)) || table.is_leaving(producer.id);
         let Some(holder) = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) else {
             return match (foreign, held && begins && !is_shared) {
                 (true, _) => Next::Lost,
@@ -221,16 +220,16 @@ impl Holders {
     }
 
     /// The cluster of this term has confirmed that a transaction of this producer is open.
-    pub fn opened(&self, producer: i64, term: i64, now: Now) {
-        if let Some(holder) = self.table().producers.get_mut(&producer) {
+    pub fn opened(&self, producer: Identity, term: i64, now: Now) {
+        if let Some(holder) = self.table().holder(producer) {
             holder.open.get_or_insert(Open { term, until: now + holder.timeout });
             holder.deferred = false;
         }
     }
 
     /// The transaction of this producer has ended.
-    pub fn ended(&self, producer: i64) {
-        if let Some(holder) = self.table().producers.get_mut(&producer) {
+    pub fn ended(&self, producer: Identity) {
+        if let Some(holder) = self.table().holder(producer) {
             holder.ended_in = holder.open.map(|open| open.term).or(holder.ended_in);
             (holder.open, holder.topic, holder.deferred) = (None, None, false);
         }
@@ -255,17 +254,27 @@ impl Holders {
         self.table().is_shared
     }
 
-    /// Whether transactions may begin.
-    pub fn hold(&self, held: bool) {
-        self.table().held = held;
+    /// Whether transactions may begin on a chain.
+    pub fn hold(&self, chain: usize, is_held: bool) {
+        let held = &mut self.table().held;
+        if is_held {
+            held.insert(chain);
+        } else {
+            held.remove(&chain);
+        }
     }
 
-    /// Transactions of the home chain that are open now.
-    pub fn open(&self, now: Now) -> usize {
+    /// Transactions that are open on a chain now.
+    pub fn open(&self, chain: usize, now: Now) -> usize {
         let is_open = |h: &&Holder| {
-            h.open.is_some_and(|open| now < open.until && ProducerIds::chain_of(open.term) == 0)
+            h.open.is_some_and(|open| now < open.until && ProducerIds::chain_of(open.term) == chain)
         };
         self.table().producers.values().filter(is_open).count()
+    }
+
+    /// Whether the same producer id is known with a later epoch.
+    pub(super) fn has_later_epoch(&self, producer: Identity) -> bool {
+        self.table().producers.get(&producer.id).is_some_and(|holder| holder.epoch > producer.epoch)
     }
 }
 
@@ -282,6 +291,11 @@ impl Holder {
 }
 
 impl Table {
+    /// A zombie has the id of its successor, so the epoch counts.
+    fn holder(&mut self, producer: Identity) -> Option<&mut Holder> {
+        self.producers.get_mut(&producer.id).filter(|holder| holder.epoch == producer.epoch)
+    }
+
     fn forget(&mut self, producer: i64) -> Option<Holder> {
         let holder = self.producers.remove(&producer)?;
         self.names.remove(&holder.name);
@@ -333,7 +347,7 @@ mod tests {
             Next::Lost,
             "its transaction was open at the switch"
         );
-        holders.ended(5);
+        holders.ended(P);
         assert_eq!(holders.next(P, 2, true, true, 100 * S), Next::Renew("tx".into()));
     }
 
@@ -353,18 +367,29 @@ mod tests {
         let other = Identity { id: 6, epoch: 0 };
         holders.holds("other", other, 60 * S, S);
         assert_eq!(holders.next(P, 0, false, true, S), Next::Pass);
-        holders.hold(true);
+        holders.hold(0, true);
         assert_eq!(holders.next(P, 0, false, true, S), Next::Pass);
         assert_eq!(holders.next(other, 0, false, true, S), Next::Later);
         assert_eq!(
-            (holders.open(S), holders.open(61 * S)),
+            (holders.open(0, S), holders.open(0, 61 * S)),
             (1, 0),
             "the cluster aborts it after its time-out"
         );
-        holders.ended(5);
-        assert_eq!((holders.open(S), holders.next(P, 0, false, true, S)), (0, Next::Later));
-        holders.hold(false);
+        holders.ended(P);
+        assert_eq!((holders.open(0, S), holders.next(P, 0, false, true, S)), (0, Next::Later));
+        holders.hold(0, false);
         assert_eq!(holders.next(other, 0, false, true, S), Next::Pass);
+    }
+
+    #[test]
+    fn each_chain_holds_and_counts_its_own_transactions() {
+        let (holders, further) = (held(), ProducerIds::default().on_chain(1).term());
+        holders.hold(1, true);
+        assert_eq!(holders.next(P, further, false, true, S), Next::Later);
+        holders.hold(1, false);
+        holders.hold(0, true);
+        assert_eq!(holders.next(P, further, false, true, S), Next::Pass);
+        assert_eq!([0, 1].map(|chain| holders.open(chain, S)), [0, 1]);
     }
 
     #[test]

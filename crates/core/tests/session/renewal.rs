@@ -209,6 +209,24 @@ fn a_coordinator_that_is_not_known_is_asked_for_first() {
 }
 
 #[test]
+fn the_end_of_a_zombie_leaves_the_transaction_of_its_successor_open() {
+    let mut rig = rig();
+    let (zombie, successor) = (init(&mut rig, 5, 0), init(&mut rig, 5, 1));
+    for (key, body, code) in [(ADD_PARTITIONS, add_partitions(successor), 0), (END_TXN, of(zombie), 90)] {
+        rig.ask(key, 3, &body);
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ErrorCode", code));
+        rig.reply();
+    }
+
+    rig.switch();
+    rig.ask(ADD_PARTITIONS, 3, &add_partitions(successor));
+
+    assert_eq!(add_error(&rig.reply()), 59, "a renewal would commit the second half alone");
+    assert!(rig.sent().is_empty());
+}
+
+#[test]
 fn while_a_switch_waits_open_transactions_end_and_none_begins() {
     let mut rig = rig();
     let producer = init(&mut rig, 5, 0);
@@ -217,16 +235,16 @@ fn while_a_switch_waits_open_transactions_end_and_none_begins() {
     rig.answer(&sent, &Struct::new());
     rig.reply();
     let holders = &rig.commits.clone().holders;
-    holders.hold(true);
-    assert_eq!(holders.open(rig.now), 1);
+    holders.hold(0, true);
+    assert_eq!(holders.open(0, rig.now), 1);
     rig.ask(0, 9, &produce_records(ONE, &sound(producer.0, 0, TRANSACTIONAL, 50)));
     let sent = rig.sent_one();
     rig.answer(&sent, &good(&sent));
     rig.ask(END_TXN, 3, &of(producer).with("Committed", true));
     let sent = rig.sent_one();
-    assert_eq!(holders.open(rig.now), 1, "its end has not come yet");
+    assert_eq!(holders.open(0, rig.now), 1, "its end has not come yet");
     rig.answer(&sent, &Struct::new());
-    assert_eq!((holders.open(rig.now), rig.replies().len()), (0, 2));
+    assert_eq!((holders.open(0, rig.now), rig.replies().len()), (0, 2));
     rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
     assert_eq!(add_error(&rig.reply()), 51);
     assert!(rig.sent().is_empty());

@@ -171,7 +171,7 @@ impl Holders {
     pub(crate) fn about_to_begin(&self, name: &str, now: Now) -> Option<Identity> {
         let table = self.table();
         let (id, holder) = table.may_wait(name, now)?;
-        (!table.held && !table.is_leaving(id)).then_some(Identity { id, epoch: holder.epoch })
+        (table.held.is_empty() && !table.is_leaving(id)).then_some(Identity { id, epoch: holder.epoch })
     }
 
     /// The transactional id of a waiting producer, if the caller is to ask the cluster of this term for its renewal now.
@@ -257,7 +257,7 @@ mod tests {
         begin(0);
         holders.hold_topics(names(&["a"]), S);
         assert_eq!((begin(0), holders.held_producers(S)), (Next::Pass, vec![(Arc::from("t0"), true)]));
-        holders.ended(0);
+        holders.ended(of(0));
         assert_eq!((begin(0), begin(1)), (Next::Later, Next::Pass));
         assert_eq!(holders.held_producers(S), vec![(Arc::from("t0"), false)]);
         holders.hold_topics(Names::new(), S);

@@ -90,15 +90,14 @@ impl Session {
         let Some(exchange) = self.exchange_of(id) else { return Err(Stop::Answer(Struct::new())) };
         let (key, version, scan) = (exchange.rule.key, exchange.version, &exchange.scan);
         let commits = &self.virtual_cluster.home().commits;
-        let code = match scan.ends_for {
+        let code = match scan.ends_for.and(scan.producer) {
             Some(producer) if !scan.commits_transaction => {
-                commits.settled(producer);
-                commits.holders.ended(producer);
-                scan.producer.map(|producer| commits.offsets.take(producer));
+                commits.ended(producer);
+                commits.offsets.take(producer);
                 0
             }
             // After a migration this may be the retry of a commit that the former cluster has carried out.
-            Some(producer) if commits.in_doubt(producer) || commits.holders.has_moved(producer) => {
+            Some(producer) if commits.in_doubt(producer.id) || commits.holders.has_moved(producer.id) => {
                 transactions::in_doubt(version)
             }
             _ => transactions::lost(key, version),
@@ -286,8 +285,7 @@ impl Session {
         let commits = &self.virtual_cluster.home().commits;
         let (error, producer) = (body.i16("ErrorCode"), scan.producer);
         if let Some(producer) = producer.filter(|_| key == ApiKey::END_TXN && transactions::settles(error)) {
-            commits.settled(producer.id);
-            commits.holders.ended(producer.id);
+            commits.ended(producer);
         }
         let added = body.structs("ResultsByTopicV3AndBelow").flat_map(|t| t.structs("ResultsByPartition"));
         let refused = error != 0 || added.into_iter().any(|p| p.i16("PartitionErrorCode") != 0);
@@ -309,7 +307,7 @@ impl Session {
             commits.holders.holds(name, holder, Duration::from_millis(timeout), now);
         }
         if transactions::begins(key, version) {
-            commits.holders.opened(holder.id, ids.term(), now);
+            commits.holders.opened(holder, ids.term(), now);
         }
     }
 
