@@ -6,6 +6,7 @@ mod demo;
 mod empty_partitions;
 mod failsafe;
 mod identical;
+mod lockstep;
 mod migration;
 mod one_log;
 mod peers;

@@ -43,6 +43,7 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
         decide: config::Decide::Majority,
         on_state_loss: config::OnStateLoss::Serve,
         lease: Lease::Held,
+        lockstep: Some(pointsman_core::fleet::lockstep::Pace::InStep),
         failsafe: Some(status::FailsafeStatus {
             armed: false,
             members: vec!["proxy-0".into()],

@@ -9,6 +9,7 @@
 //! operation that is not ready has registered the task's waker, so waiting needs no further work. If a queue is full,
 //! the other side is not read: its data stays in the kernel, and TCP slows the sender down.
 
+mod lockstep;
 mod moves;
 mod paused;
 mod permit;
@@ -72,6 +73,8 @@ pub(crate) struct Connection {
     produces_end: u64,
     /// The period of the instance's permit in which the current round began.
     period: u64,
+    /// What peers must know before anything is sent.
+    wait: lockstep::Wait,
     input: BytesMut,
     reader: Reader,
     output: WriteQueue,
@@ -133,6 +136,7 @@ impl Connection {
             adopted: None,
             produces_end: 0,
             period: 0,
+            wait: lockstep::Wait::default(),
             input: BytesMut::new(),
             reader: Reader::default(),
             output: WriteQueue::default(),
@@ -209,8 +213,12 @@ impl Connection {
 
     /// Advances everything once. Returns whether anything has changed, so that another round may find more to do.
     fn round(&mut self, cx: &mut Context<'_>) -> bool {
+        self.note_period();
         self.check_shutdown();
         self.adopt_snapshot();
+        if self.wait.is_on() && !self.end_wait(cx) {
+            return self.write_client(cx);
+        }
         let mut moved = false;
         if self.session.poll_news(cx.waker()) {
             self.tick();
@@ -232,7 +240,7 @@ impl Connection {
         if self.draining && is_idle() {
             self.close(CloseReason::Drained, "the process is shutting down".into());
         }
-        moved
+        moved || self.wait.is_on()
     }
 
     fn note_pauses(&mut self) {
@@ -323,7 +331,7 @@ impl Connection {
 
     fn deadline(&self) -> Now {
         let others = [
-            self.session.deadline(),
+            self.session.deadline().filter(|_| !self.wait.is_on()),
             self.stalled_at(),
             self.linger_until,
             self.adopted.as_ref().map(|a| a.by),
@@ -332,7 +340,9 @@ impl Connection {
     }
 
     fn serve_upstream(&mut self, peer: Peer, cx: &mut Context<'_>) -> bool {
-        let Some(upstream) = self.upstreams.get_mut(peer) else { return false };
+        let Some(upstream) = self.upstreams.get_mut(peer).filter(|_| !self.wait.is_on()) else {
+            return false;
+        };
         let (session, shared) = (&self.session, &self.shared);
         let renews = upstream.has_renewal()
             && upstream.pace(session.responses_awaited(peer), || dialer(peer, session, shared));
@@ -463,6 +473,9 @@ impl Connection {
 
     /// Carries out what the session has decided.
     fn apply(&mut self) {
+        if let Some(number) = self.effects.awaits.take() {
+            self.begin_wait(number);
+        }
         let Self { effects, upstreams, shared, session, dialed, .. } = self;
         let mut open = |peer| {
             *dialed = session.cluster(peer).cloned();
@@ -526,7 +539,7 @@ impl Connection {
             return true;
         }
         let before = self.output.len;
-        match self.output.poll_write(&mut self.client, cx) {
+        match (!self.wait.is_on()).then(|| self.output.poll_write(&mut self.client, cx)).transpose() {
             Ok(_) => {}
             // The client no longer reads.
             Err(_) if self.linger_until.is_some() => self.output = WriteQueue::default(),
@@ -551,6 +564,11 @@ impl Connection {
     }
 
     async fn flush(&mut self) {
+        if self.wait.is_on()
+            && timeout(limits::FLUSH_WAIT, poll_fn(|cx| self.poll_peers(cx))).await != Ok(true)
+        {
+            return;
+        }
         let flush =
             poll_fn(|cx| match self.may_write().then(|| self.output.poll_write(&mut self.client, cx)) {
                 Some(Ok(_)) if !self.output.is_empty() => Poll::Pending,

@@ -371,7 +371,7 @@ async fn a_topic_with_a_transactional_producer_of_another_instance_is_refused() 
     let end = named.with("ProducerId", id).with("ProducerEpoch", epoch).with("Committed", true);
     succeed(&mut client, 26, &end, code);
 
-    world.until_prints(0, "migrate orders --to secondary", "transactional producers in a fleet");
+    world.until_prints(0, "migrate orders --to secondary", "set `state.fleet.peer_listen`");
 
     assert_eq!(world.cluster_of_topic(0), "primary");
 }

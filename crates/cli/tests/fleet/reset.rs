@@ -58,7 +58,7 @@ async fn reads_again_after_a_reset(test: &str, main: &str) {
         answer.contains("reset replay was committed earlier")
     });
     let by_client_id = ["reset-offsets", "--client-id", "app", "--topic", TOPIC, "--to", "earliest"];
-    world.until(0, |_| world.ask(0, &by_client_id).contains("a reset by client id in a fleet"));
+    world.until(0, |_| world.ask(0, &by_client_id).contains("a reset by client id, in a fleet"));
     members.iter().for_each(JoinHandle::abort);
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod ground;
 pub(crate) mod provider;
 pub(crate) mod raw;
 pub(crate) mod security;
+pub(crate) mod transactions;
 mod waits;
 
 use pointsman_testkit::{

@@ -16,7 +16,8 @@ const LIMIT: Duration = Duration::from_secs(180);
 
 /// One connection to one broker, made again after its end.
 pub(crate) struct Raw {
-    address: SocketAddr,
+    /// With several, each request goes to the next one.
+    addresses: Vec<SocketAddr>,
     user: Option<String>,
     stream: Option<TcpStream>,
 }
@@ -24,12 +25,18 @@ pub(crate) struct Raw {
 impl Raw {
     /// Somebody who logs in, or (`None`) does not.
     pub(crate) fn new(address: SocketAddr, user: Option<&str>) -> Self {
-        Self { address, user: user.map(Into::into), stream: None }
+        Self { addresses: vec![address], user: user.map(Into::into), stream: None }
+    }
+
+    /// Somebody who sends no two requests in a row to the same address.
+    pub(crate) fn roaming(addresses: Vec<SocketAddr>) -> Self {
+        Self { addresses, user: None, stream: None }
     }
 
     /// One request and its answer.
     pub(crate) fn call(&mut self, key: i16, version: i16, body: &Struct) -> Result<Struct, String> {
-        if self.stream.is_none() {
+        if self.stream.is_none() || self.addresses.len() > 1 {
+            self.addresses.rotate_left(1);
             self.open()?;
         }
         self.exchange(key, version, body).inspect_err(|_| self.stream = None)
@@ -80,7 +87,7 @@ impl Raw {
     }
 
     fn open(&mut self) -> Result<(), String> {
-        let stream = TcpStream::connect_timeout(&self.address, LIMIT).map_err(|e| e.to_string())?;
+        let stream = TcpStream::connect_timeout(&self.addresses[0], LIMIT).map_err(|e| e.to_string())?;
         stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;
         self.stream = Some(stream);
         let Some(user) = self.user.clone() else { return Ok(()) };

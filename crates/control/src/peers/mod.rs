@@ -5,6 +5,7 @@
 
 mod endpoint;
 mod location;
+mod lockstep;
 mod messenger;
 mod stream;
 #[cfg(test)]
@@ -12,5 +13,6 @@ mod tests;
 mod tls;
 
 pub use endpoint::Peers;
+pub(crate) use lockstep::Steps;
 pub(crate) use messenger::{Messenger, PeerNews};
 pub use stream::{Reader, Stream, Writer};

@@ -2,7 +2,7 @@
 
 use super::{Family, Input, count, family, flag, number, text::Page};
 use pointsman_core::{
-    fleet::Lease,
+    fleet::{Lease, lockstep::Pace},
     observe::status::{FailsafeStatus, FleetStatus},
 };
 
@@ -58,6 +58,16 @@ pub(super) const ARMED: Family = family(
     "gauge",
     "1 if this instance would go on serving without etcd.",
     |i, p| of_peers(i, p, |failsafe| flag(failsafe.armed)),
+);
+pub(super) const IN_STEP: Family = family(
+    "pointsman_fleet_in_step",
+    "gauge",
+    "1 while this instance knows the transactions of all others.",
+    |i, p| {
+        if let Some(pace) = i.status.fleet.as_ref().and_then(|fleet| fleet.lockstep) {
+            p.sample(&[], flag(pace == Pace::InStep));
+        }
+    },
 );
 pub(super) const AWAITED: Family = family(
     "pointsman_fleet_instances_awaited",

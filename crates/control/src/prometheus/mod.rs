@@ -132,6 +132,7 @@ pub const FAMILIES: &[Family] = &[
     fleet::HAS_LEASE,
     fleet::FAILSAFE,
     fleet::ARMED,
+    fleet::IN_STEP,
     fleet::AWAITED,
     fleet::UNREACHABLE,
     fleet::REFUSED,

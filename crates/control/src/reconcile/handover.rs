@@ -7,7 +7,10 @@ use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets},
     failover::SwitchPoint,
-    fleet::facts::{Fact, Journal},
+    fleet::{
+        facts::{Fact, Journal},
+        lockstep::Lockstep,
+    },
     groups::{Backlog, FirstUnread, Groups, SavedGroups, members::Members},
     observe::status::{AbsentGroups, Stranded, StrandedTopic},
     producers::{commits::Commits, openings::Openings, order_guard::OrderGuard},
@@ -81,6 +84,14 @@ impl Handover {
         self.commits.holders.share();
         self.order_guard.share();
         journal
+    }
+
+    /// Keeps the tables of the chain with this name alike on all peers.
+    pub(crate) fn share_with_peers(&self, chain: &str, lockstep: &mut Lockstep) {
+        lockstep.add(&format!("producers {chain}"), &(self.commits.clone() as _));
+        lockstep.add(&format!("offsets {chain}"), &(self.commits.offsets.clone() as _));
+        lockstep.add(&format!("members {chain}"), &(self.members.clone() as _));
+        lockstep.add(&format!("seeks {chain}"), &(self.members.seeks.clone() as _));
     }
 
     /// Applies a fact of another instance.

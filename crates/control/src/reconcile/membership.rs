@@ -4,13 +4,15 @@ use super::{chain::Chain, peering::Peering, relay::Relay, routing_notes::Routing
 use crate::{
     handle::{Handle, Request},
     jobs::migration::Migrations,
-    peers::Peers,
+    peers::{Peers, Steps},
     state::{Journals, Link, State},
 };
 use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
-    fleet::{Addressee, Answer, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress},
+    fleet::{
+        Addressee, Answer, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress, lockstep::Pace,
+    },
     observe::status::{FailsafeStatus, FleetStatus, InstanceStatus},
     snapshot::Snapshot,
     traffic::sharing::{SharedRules, Update},
@@ -29,6 +31,7 @@ pub(super) struct Fleet {
     pub(super) link: Link,
     /// `None`: this instance has no `peer_listen`.
     pub(super) peering: Option<Peering>,
+    pub(super) steps: Option<Arc<Steps>>,
     pub(super) permit: Arc<Permit>,
     pub(super) journals: Journals,
     /// The state that clients are served with.
@@ -134,6 +137,7 @@ pub(super) struct TrafficNotes {
 pub(super) struct Figures {
     /// The lease that the log has reported last.
     pub(super) lease: Option<Lease>,
+    pub(super) pace: Pace,
     pub(super) problem: Option<String>,
     /// The differences from the leader that the log has reported, with their instances.
     pub(super) differences: BTreeSet<(Arc<str>, DifferingPart)>,
@@ -204,6 +208,9 @@ impl Fleet {
     /// Shares the facts of a chain, which is the last one of this instance.
     pub(super) fn add_chain(&mut self, chain: &mut Chain, now: Now) {
         let journal = chain.handover.share();
+        if let Some(steps) = &self.steps {
+            chain.handover.share_with_peers(chain.id.name(), &mut steps.lock());
+        }
         if let Some(logs) = &mut chain.one_log {
             logs.share(journal.clone());
             if self.leading.is_some() {
@@ -242,6 +249,7 @@ impl Fleet {
             on_state_loss: self.config.on_state_loss,
             lease: self.member.lease(),
             failsafe: self.failsafe_status(),
+            lockstep: self.steps.as_ref().map(|_| self.figures.pace),
             generation: view.generation,
             problem: self.problem().or_else(|| self.migrations.conflict.clone()),
             conflict: self.migrations.conflict.clone(),

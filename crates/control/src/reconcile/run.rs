@@ -144,6 +144,7 @@ impl Reconciler {
             Event::Witnessed(id, cluster, known, has_later) => {
                 self.with_chain(&id, |this, at| this.on_witnessed(at, &cluster, known, has_later));
             }
+            Event::CaughtUp => {}
             Event::Fleet(news) => self.on_news(*news),
             Event::Peer(from, news) => self.on_peer(from, news),
             Event::Stored(generation) => self.stored = self.stored.max(generation),

@@ -112,20 +112,15 @@ table! {
         why: "a cluster has one log of a partition, which cannot mirror two others, and in which compaction would remove the original for its copy",
         remedy: "use `replication: asynchronous`, or give each chain clusters of its own; for `--copy`, first switch the target to a cluster of its own",
     }
-    MIGRATION_IN_FLEET_OF_TRANSACTIONS: NotYet {
-        what: "a migration of transactional producers in a fleet",
-        why: "instances do not share their producers, so none can give them ids of the new cluster",
-        remedy: "migrate on a single instance",
+    FLEET_WITHOUT_PEERS: Impossible {
+        what: "a migration of transactional producers, or a reset by client id, in a fleet whose instances do not reach each other",
+        why: "the client's next request can pass an instance that does not know of its last one",
+        remedy: "set `state.fleet.peer_listen` on all instances, and let them connect to each other",
     }
     RENUMBERED_COPY: Impossible {
         what: "a fleet or a standby for a renumbered copy that is not retired",
         why: "its offsets change at a deadline, on one cluster and by the clock of one instance",
         remedy: "run `pointsman migrate retire` first",
-    }
-    RESET_OF_UNKNOWN_CONSUMER: NotYet {
-        what: "a reset by client id in a fleet",
-        why: "the consumer could ask an instance that the reset does not cover, and skip records",
-        remedy: "stop the consumer, and set its position in the application",
     }
 }
 
@@ -146,6 +141,9 @@ Pointsman refuses these combinations of features, with the reason and the remedy
     fn section(kind: Kind, head: &str) -> String {
         let row = |of: &Refusal| format!("| {} | {} | {} |\n", of.what, of.why, of.remedy);
         let rows: String = ALL.iter().filter(|of| of.kind == kind).map(row).collect();
+        if rows.is_empty() {
+            return rows;
+        }
         format!("\n## {head}\n\n| combination | why | what to do |\n| --- | --- | --- |\n{rows}")
     }
 

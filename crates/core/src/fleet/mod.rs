@@ -17,6 +17,7 @@ pub mod channel;
 mod digests;
 pub mod facts;
 mod failsafe;
+pub mod lockstep;
 mod permit;
 mod relay;
 mod report;

@@ -2,8 +2,12 @@
 //!
 //! It ends by itself. So a process that was paused serves nobody, whichever of its threads wakes up first.
 
+use super::lockstep::Updates;
 use crate::Now;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
+};
 
 /// The permit of one instance. It begins expired.
 #[derive(Debug, Default)]
@@ -12,6 +16,8 @@ pub struct Permit {
     until: AtomicU64,
     period: AtomicU64,
     refuses: AtomicBool,
+    /// With peers: what they must have before a connection sends its results.
+    pub updates: OnceLock<Arc<Updates>>,
 }
 
 /// What a connection may do.

@@ -15,6 +15,7 @@ pub mod inherited;
 mod interruptions;
 mod life;
 mod owners;
+mod presence;
 mod restart;
 mod revocation;
 mod sharing;
@@ -24,7 +25,7 @@ mod tests;
 use super::reported::{Positions, Reported};
 use crate::{
     Now,
-    fleet::facts::Journal,
+    fleet::{facts::Journal, lockstep::Outlet},
     groups::reset::{Holds, Seeks},
     limits,
     log::Position,
@@ -46,7 +47,7 @@ pub struct Members {
     /// The groups whose members an offset reset has removed.
     pub resets: Holds,
     /// The resets of consumers without a group. Only the home chain has any.
-    pub seeks: Seeks,
+    pub seeks: Arc<Seeks>,
 }
 
 #[derive(Debug)]
@@ -67,6 +68,8 @@ struct Table {
     drained: Option<drained::Drained>,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
+    /// Only with peers.
+    outlet: Option<Outlet>,
 }
 
 impl Default for Table {
@@ -88,6 +91,7 @@ impl Table {
             interruptions: 0,
             drained: None,
             journal: None,
+            outlet: None,
         }
     }
 
@@ -213,6 +217,7 @@ impl Members {
             table.share_join(&key, &member);
             table.inheritance.note_change(group);
         }
+        table.announce(&key, &member);
         if members.len() >= limits::MEMBERS_OF_GROUP {
             // Who was silent for longest has most likely been gone for long.
             members.remove(0);

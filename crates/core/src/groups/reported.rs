@@ -4,19 +4,21 @@ use crate::{
     Now,
     log::{Member, Position},
 };
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
 /// The last position that was reported to a member for one partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Reported {
     /// What its commits need.
     pub(crate) member: Member,
     /// The group had no commit, and begins where its client chooses. `began` is the end of the log at that time.
     pub(crate) is_new: bool,
     /// When the entries on all clusters were written last.
+    #[serde(skip)]
     pub(crate) written: Now,
     /// The reported position, or the last commit since. Commits in transactions count when they enter another span or are on a siding.
     /// `None`: no position was reported.

@@ -21,3 +21,12 @@ pub const FIRST_BATCHES: usize = 2_000;
 pub const REDIRECT_DELAY: Duration = Duration::from_secs(2);
 /// Partitions that a connection is redirected for in one term: about 50 bytes each, so 50 KB.
 pub const REDIRECTS: usize = 1_000;
+/// How long an instance waits for a registered peer that is silent, before it serves transactions without it. Two leases of that are
+/// margins, and the other 6 s let etcd remove a crashed peer.
+pub const LOCKSTEP_PATIENCE: Duration = Duration::from_secs(10);
+/// Longest time between two messages to a peer. A round trip takes two of them, and must fit into a lease twice.
+pub const LOCKSTEP_BEAT: Duration = Duration::from_millis(400);
+/// Bytes of updates after which a message ends.
+pub const LOCKSTEP_MESSAGE: usize = 1 << 20;
+/// Partitions in one update: at most 400 bytes each, so 4 MB.
+pub const LOCKSTEP_PARTITIONS: usize = 10_000;

@@ -1,13 +1,14 @@
 //! OffsetCommit and TxnOffsetCommit: what is written on which cluster.
 
 use super::{ClusterId, Clusters, Entry, Generation, Log, Position, Stamp, Standing, partition::Place};
+use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 /// What Pointsman remembers of a member at a partition since the member received a position.
 ///
 /// After a restart, the group's entry on the coordinator says it. If not all groups had joined again since the last cluster was taken in, the
 /// member has to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// The generation in which it received the position.
     pub generation: Generation,
@@ -26,11 +27,12 @@ pub struct Member {
 /// `home` goes first, in the member's own request, so that its coordinator checks the member; in a transaction it is all that
 /// TxnOffsetCommit writes. `others` follow as commits without a member, after the transaction if there is one; the client is answered when
 /// they are done. `home` says the same as they do, so a cluster that does not answer fails no commit.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commit {
     /// The entry on the member's coordinator.
     pub home: Entry,
     /// Entries on other clusters.
+    #[serde(serialize_with = "<[_]>::serialize", deserialize_with = "small")]
     pub others: SmallVec<[(ClusterId, Entry); 3]>,
     /// For [`Member::entered`], when everything is written.
     pub entered: Option<i64>,
@@ -42,6 +44,10 @@ pub struct Commit {
 /// after it had received its position, or of one that has gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct JoinAgain;
+
+fn small<'de, D: serde::Deserializer<'de>>(from: D) -> Result<SmallVec<[(ClusterId, Entry); 3]>, D::Error> {
+    Vec::deserialize(from).map(SmallVec::from_vec)
+}
 
 impl Member {
     fn stamp(&self, home: bool, at: Position) -> Stamp {

@@ -2,10 +2,11 @@
 
 use super::{Generation, Position};
 use crate::access::reserved::LOG_STAMP as MARK;
+use serde::{Deserialize, Serialize};
 
 /// What a group has committed for a partition on one cluster: that cluster's own offset, which means the same to whoever asks the cluster
 /// directly, and in the metadata what Pointsman needs to compare the entries of several clusters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
     /// The group has read what lies before this offset of the cluster.
     pub offset: i64,
@@ -14,7 +15,7 @@ pub struct Entry {
 }
 
 /// The position that a commit was about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// When the member that committed received its position: it has read on from there, on the clusters that were live then.
     pub generation: Generation,

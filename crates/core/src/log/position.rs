@@ -1,5 +1,7 @@
 //! Positions as clients hold them.
 
+use serde::{Deserialize, Serialize};
+
 /// Added to the numbers of a siding. Numbers stay below it (142 years of [`Log::in_doubt`](super::Log::in_doubt)), and their sum below 2⁵³,
 /// which every reader of JSON keeps exactly.
 const SIDING: i64 = 1 << 52;
@@ -8,7 +10,7 @@ const SIDING: i64 = 1 << 52;
 ///
 /// On a *siding* a reader stops at the end of the span. A member gets such a position if it has committed records that come later in the
 /// log: it joins its group again at the end, and receives its next position.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// The number of the next record.
     pub number: i64,

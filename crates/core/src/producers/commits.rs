@@ -8,13 +8,17 @@
 //! A producer that aborts a transaction of another cluster gets an id from the active cluster. That request needs the producer's time-out,
 //! which usually arrived on another connection.
 
-use crate::producers::{
-    holders::{Holders, Identity},
-    pending::PendingOffsets,
+use crate::{
+    Now,
+    fleet::lockstep::{Outlet, Replica, Scope},
+    producers::{
+        holders::{Holders, Identity},
+        pending::PendingOffsets,
+    },
 };
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 /// Most commits in doubt; beyond that the oldest is forgotten. Each takes 8 bytes, and a producer has one at a time.
@@ -36,7 +40,7 @@ pub struct Commits {
     /// Who holds which transactional id.
     pub holders: Holders,
     /// What open transactions will commit for groups.
-    pub offsets: PendingOffsets,
+    pub offsets: Arc<PendingOffsets>,
 }
 
 #[derive(Debug, Default)]
@@ -110,9 +114,40 @@ impl Commits {
         self.holders.ended(producer);
     }
 
+    /// Whether a commit that the active cluster cannot take may be the retry of one that a former cluster has carried out.
+    pub(crate) fn may_have_committed(&self, producer: Identity) -> bool {
+        self.holders
+            .may_have_committed(producer)
+            .unwrap_or_else(|| self.in_doubt(producer.id) || self.holders.has_moved(producer.id))
+    }
+
     /// Whether the outcome of a producer's commit is unknown.
     pub fn in_doubt(&self, producer: i64) -> bool {
         self.table().contains(&producer)
+    }
+}
+
+impl Replica for Commits {
+    fn connect(&self, outlet: Outlet) {
+        self.holders.connect(outlet);
+    }
+
+    fn merge(&self, change: &str, from: u64, now: Now) {
+        if let Some((name, timeout)) = self.holders.merge(change, from, now) {
+            self.set_timeout(&name, timeout.as_millis().try_into().unwrap_or(i32::MAX));
+        }
+    }
+
+    fn announce_all(&self, now: Now) {
+        self.holders.announce_all(now);
+    }
+
+    fn forget(&self, scope: Scope) {
+        self.holders.forget_all(scope);
+    }
+
+    fn release(&self, process: u64) {
+        self.holders.release(process);
     }
 }
 

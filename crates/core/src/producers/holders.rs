@@ -10,13 +10,15 @@
 
 mod chain_choice;
 mod renewal;
+mod sharing;
 mod topic_usage;
 
 pub use renewal::Renewed;
 pub use topic_usage::Companions;
 pub(crate) use topic_usage::Wait;
 
-use crate::{Now, limits::TRANSACTIONAL_IDS, producers::producer_ids::ProducerIds};
+use crate::{Now, fleet::lockstep::Outlet, limits::TRANSACTIONAL_IDS, producers::producer_ids::ProducerIds};
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
@@ -57,10 +59,16 @@ struct Table {
     moved: usize,
     /// Requests of the same producers pass other instances too.
     is_shared: bool,
+    /// Those instances are peers, and have the same table.
+    outlet: Option<Outlet>,
+    /// How often the fleet has forgotten all producers.
+    era: u64,
+    /// The peer that migrates the topics; `None`: this instance does.
+    leaving_by: Option<u64>,
 }
 
 /// A producer id and epoch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
     /// Producer id.
     pub id: i64,
@@ -68,7 +76,7 @@ pub struct Identity {
     pub epoch: i16,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Holder {
     name: Arc<str>,
     epoch: i16,
@@ -93,6 +101,12 @@ struct Holder {
     refused_at: Option<Now>,
     /// Requests for its renewal since that migration, and the earliest time of the next one.
     attempts: (u32, Now),
+    /// A commit of the open transaction may have reached its coordinator.
+    is_committing: bool,
+    /// How many producers and epochs have held the transactional id before.
+    succession: u64,
+    /// With peers: what they know.
+    shared: Option<Box<sharing::Shared>>,
 }
 
 /// A transaction that its producer has not ended.
@@ -104,9 +118,12 @@ struct Open {
     until: Now,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 enum Renewal {
+    #[default]
     None,
+    /// This instance asks once its peers know that. Two renewals would fence each other.
+    Claimed(Now),
     Asked(Now),
     /// The producer's identity on the cluster of this term.
     Done(i64, Identity),
@@ -134,105 +151,46 @@ impl Holders {
     /// take longer than `timeout`.
     pub fn holds(&self, name: &str, producer: Identity, timeout: Duration, now: Now) {
         let mut table = self.table();
-        let former = table.names.get(name).copied();
-        if let Some(holder) =
-            former.filter(|id| *id == producer.id).and_then(|id| table.producers.get_mut(&id))
-        {
-            let (mut freed, mut had_moved) = (0, false);
-            if holder.epoch != producer.epoch {
-                // A new epoch has no transaction yet, and its sequence numbers begin at 0.
-                (holder.open, holder.topic, holder.deferred) = (None, None, false);
-                had_moved = holder.moved_to.take().is_some();
-                holder.ended_in = None;
-                freed = holder.set_renewal(Renewal::None);
-            }
-            (holder.epoch, holder.timeout, holder.seen) = (producer.epoch, timeout, now);
-            table.bytes -= freed;
-            table.moved -= usize::from(had_moved);
-            return;
-        }
-        let usage = former.and_then(|former| table.forget(former)?.usage);
-        table.forget(producer.id);
-        table.make_room(name.len(), now);
-        let name: Arc<str> = name.into();
-        table.names.insert(name.clone(), producer.id);
-        let (open, ended_in, renewal, begun) = (None, None, Renewal::None, HashMap::new());
-        let (epoch, topic, deferred, moved_to, seen) = (producer.epoch, None, false, None, now);
-        let holder = Holder {
-            name,
-            epoch,
-            timeout,
-            seen,
-            open,
-            ended_in,
-            topic,
-            deferred,
-            renewal,
-            begun,
-            usage,
-            moved_to,
-            refused_at: None,
-            attempts: (0, Now::ZERO),
-        };
-        table.bytes += holder.bytes();
-        table.producers.insert(producer.id, holder);
+        table.make_room(name, now);
+        table.admit(name, producer, timeout, now);
+        table.announce(producer.id);
     }
 
     /// A request of a transaction wants to go to the cluster of this term. `foreign`: that cluster does not know its producer;
     /// `begins`: the request may be the first one of its transaction.
     pub fn next(&self, producer: Identity, term: i64, foreign: bool, begins: bool, now: Now) -> Next {
         let mut table = self.table();
-        let is_shared = table.is_shared;
-        if is_shared && foreign {
-            // Other instances would not know a renewed id, and may have seen a transaction begin.
-            return Next::Lost;
+        let next = table.next(producer, term, foreign, begins, now);
+        if begins && next == Next::Pass {
+            // The peer that has begun the transaction may not have told all yet.
+            table.vouch_for(producer.id);
         }
-        let held = table.held.contains(&ProducerIds::chain_of(term)) || table.is_leaving(producer.id);
-        let Some(holder) = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) else {
-            return match (foreign, held && begins && !is_shared) {
-                (true, _) => Next::Lost,
-                (false, true) => Next::Later,
-                (false, false) => Next::Pass,
-            };
-        };
-        holder.seen = now;
-        match holder.open {
-            Some(open) if open.term != term => return Next::Lost,
-            Some(_) => return Next::Pass,
-            None if held && begins => return Next::Later,
-            None => {}
-        }
-        match holder.renewal {
-            _ if !foreign => {}
-            // It was answered since the request was translated.
-            Renewal::Done(known, _) if known == term => return Next::Later,
-            Renewal::Asked(at) if now < at + RENEWAL => return Next::Later,
-            _ if !begins => return Next::Lost,
-            _ => {
-                holder.renewal = Renewal::Asked(now);
-                return Next::Renew(holder.name.clone());
-            }
-        }
-        if begins {
-            holder.open = Some(Open { term, until: now + holder.timeout });
-        }
-        Next::Pass
+        table.announce(producer.id);
+        if matches!(next, Next::Renew(_)) && !table.take_claim(producer, now) { Next::Later } else { next }
     }
 
     /// The cluster of this term has confirmed that a transaction of this producer is open.
     pub fn opened(&self, producer: Identity, term: i64, now: Now) {
-        if let Some(holder) = self.table().holder(producer) {
+        self.edit(producer, |holder| {
             holder.open.get_or_insert(Open { term, until: now + holder.timeout });
             holder.deferred = false;
-        }
+        });
     }
 
     /// The transaction of this producer has ended.
     pub fn ended(&self, producer: Identity) {
-        if let Some(holder) = self.table().holder(producer) {
+        self.edit(producer, |holder| {
             holder.ended_in = holder.open.map(|open| open.term).or(holder.ended_in);
-            (holder.open, holder.topic, holder.deferred) = (None, None, false);
-        }
+            (holder.open, holder.topic, holder.deferred, holder.is_committing) = (None, None, false, false);
+        });
+    }
+
+    /// Changes a known producer, and tells the peers.
+    fn edit<T>(&self, producer: Identity, change: impl FnOnce(&mut Holder) -> T) -> Option<T> {
+        let mut table = self.table();
+        let result = table.holder(producer).map(change);
+        table.announce(producer.id);
+        result
     }
 
     /// The term of the cluster that has the open transaction of a producer.
@@ -245,13 +203,20 @@ impl Holders {
         self.table().producers.get(&producer)?.ended_in
     }
 
-    /// Other instances serve the same producers. No id is renewed then, and an unknown producer is not held: its transaction may be open.
+    /// Other instances serve the same producers.
     pub fn share(&self) {
         self.table().is_shared = true;
     }
 
-    pub(crate) fn is_shared(&self) -> bool {
-        self.table().is_shared
+    /// Whether requests may pass other instances unseen. No id is renewed then, and an unknown producer is not held: its transaction may be open.
+    pub fn is_partial(&self) -> bool {
+        self.table().is_partial()
+    }
+
+    /// Whether this is a fleet without peers, which has never renewed an id.
+    pub(crate) fn never_renews(&self) -> bool {
+        let table = self.table();
+        table.is_shared && table.outlet.is_none()
     }
 
     /// Whether transactions may begin on a chain.
@@ -296,6 +261,72 @@ impl Table {
         self.producers.get_mut(&producer.id).filter(|holder| holder.epoch == producer.epoch)
     }
 
+    fn is_partial(&self) -> bool {
+        self.outlet.as_ref().map_or(self.is_shared, Outlet::is_out_of_step)
+    }
+
+    /// Makes a producer the holder of a transactional id. A new epoch has no transaction yet, and its sequence numbers begin at 0.
+    fn admit(&mut self, name: &str, producer: Identity, timeout: Duration, now: Now) {
+        if let Some(holder) = self.holder(producer).filter(|holder| *holder.name == *name) {
+            (holder.timeout, holder.seen) = (timeout, now);
+            return;
+        }
+        let former = self.names.get(name).copied().and_then(|former| self.forget(former));
+        self.forget(producer.id);
+        let (name, usage, succession) = former.map_or_else(
+            || (name.into(), None, 0),
+            |of| (of.name, of.usage, of.succession.saturating_add(1)),
+        );
+        self.names.insert(Arc::clone(&name), producer.id);
+        let holder = Holder {
+            name,
+            epoch: producer.epoch,
+            timeout,
+            seen: now,
+            usage,
+            succession,
+            ..Holder::default()
+        };
+        self.bytes += holder.bytes();
+        self.producers.insert(producer.id, holder);
+    }
+
+    /// As [`Holders::next`], but a renewal is only claimed.
+    fn next(&mut self, producer: Identity, term: i64, foreign: bool, begins: bool, now: Now) -> Next {
+        let is_partial = self.is_partial();
+        if is_partial && foreign {
+            // Other instances would not know a renewed id, and may have seen a transaction begin.
+            return Next::Lost;
+        }
+        let held = self.held.contains(&ProducerIds::chain_of(term)) || self.is_leaving(producer.id);
+        let Some(holder) = self.holder(producer) else {
+            return match (foreign, held && begins && !is_partial) {
+                (true, _) => Next::Lost,
+                (false, true) => Next::Later,
+                (false, false) => Next::Pass,
+            };
+        };
+        holder.seen = now;
+        match (holder.open, holder.renewal) {
+            (Some(open), _) if open.term != term => Next::Lost,
+            // It was answered since the request was translated.
+            (_, Renewal::Done(known, _)) if foreign && known == term => Next::Later,
+            (Some(_), _) => Next::Pass,
+            _ if held && begins => Next::Later,
+            _ if !foreign => {
+                holder.open = begins.then_some(Open { term, until: now + holder.timeout });
+                Next::Pass
+            }
+            (_, Renewal::Asked(at)) if now < at + RENEWAL => Next::Later,
+            _ if !begins => Next::Lost,
+            (_, Renewal::Claimed(at)) if now < at + RENEWAL => Next::Renew(holder.name.clone()),
+            _ => {
+                holder.renewal = Renewal::Claimed(now);
+                Next::Renew(holder.name.clone())
+            }
+        }
+    }
+
     fn forget(&mut self, producer: i64) -> Option<Holder> {
         let holder = self.producers.remove(&producer)?;
         self.names.remove(&holder.name);
@@ -305,13 +336,16 @@ impl Table {
     }
 
     /// Beyond the limit the least recently seen half of the producers is forgotten. They abort once after a switch.
-    fn make_room(&mut self, name: usize, now: Now) {
-        while self.bytes + ENTRY + name > TRANSACTIONAL_IDS && !self.producers.is_empty() {
+    fn make_room(&mut self, name: &str, now: Now) {
+        while self.bytes + ENTRY + name.len() > TRANSACTIONAL_IDS
+            && !self.names.contains_key(name)
+            && !self.producers.is_empty()
+        {
             let oldest = self.producers.values().map(|h| h.seen).min().unwrap_or(now);
             let middle = oldest + now.saturating_sub(oldest) / 2;
             let old: Vec<i64> =
                 self.producers.iter().filter(|(_, h)| h.seen <= middle).map(|(id, _)| *id).collect();
-            old.into_iter().for_each(|id| drop(self.forget(id)));
+            old.into_iter().for_each(|id| self.remove(id));
         }
     }
 }

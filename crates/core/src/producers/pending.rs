@@ -6,14 +6,16 @@
 use super::holders::Identity;
 use crate::{
     Now,
+    fleet::lockstep::{Outlet, Replica, Scope},
     groups::reported::Reported,
     log::{Commit, Generation},
     support::table::{self, Kind, Usage},
 };
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// The offsets of one group in a transaction.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Pending {
     pub(crate) group: Box<str>,
     /// Who commits, if it says so.
@@ -24,7 +26,7 @@ pub(crate) struct Pending {
 }
 
 /// The offset of a partition.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Offset {
     pub(crate) topic: Arc<str>,
     pub(crate) partition: i32,
@@ -37,11 +39,11 @@ pub(crate) struct Offset {
 
 /// By producer, as its client knows it. A commit that is not in here is written with the next one.
 #[derive(Debug)]
-pub struct PendingOffsets(Mutex<table::Table<(i64, i16), Vec<Pending>>>);
+pub struct PendingOffsets(Mutex<table::Table<(i64, i16), Vec<Pending>>>, OnceLock<Outlet>);
 
 impl Default for PendingOffsets {
     fn default() -> Self {
-        Self(Mutex::new(table::Table::new(Usage::of(Kind::PendingOffsets))))
+        Self(Mutex::new(table::Table::new(Usage::of(Kind::PendingOffsets))), OnceLock::new())
     }
 }
 
@@ -56,7 +58,19 @@ impl PendingOffsets {
     }
 
     /// The coordinator of a group has taken offsets of a transaction. Later ones count.
-    pub(crate) fn add(&self, producer: Identity, mut more: Pending, now: Now) {
+    pub(crate) fn add(&self, producer: Identity, more: Pending, now: Now) {
+        self.announce(producer, Some(&more));
+        self.insert(producer, more, now);
+    }
+
+    /// Peers get the offsets, or (`None`) the end of their transaction.
+    fn announce(&self, producer: Identity, offsets: Option<&Pending>) {
+        if let Some(outlet) = self.1.get() {
+            outlet.announce(&(producer, offsets));
+        }
+    }
+
+    fn insert(&self, producer: Identity, mut more: Pending, now: Now) {
         let mut table = self.table();
         table.at(now);
         let key = (producer.id, producer.epoch);
@@ -78,7 +92,29 @@ impl PendingOffsets {
 
     /// The transaction of this producer has ended.
     pub(crate) fn take(&self, producer: Identity) -> Vec<Pending> {
+        self.announce(producer, None);
         self.table().remove(&(producer.id, producer.epoch)).unwrap_or_default()
+    }
+}
+
+/// A new instance gets no earlier offsets: it could get them after the abort of their transaction.
+impl Replica for PendingOffsets {
+    fn connect(&self, outlet: Outlet) {
+        self.1.get_or_init(|| outlet);
+    }
+
+    fn merge(&self, change: &str, _: u64, now: Now) {
+        match serde_json::from_str::<(Identity, Option<Pending>)>(change) {
+            Ok((producer, Some(more))) if !self.1.get().is_some_and(Outlet::is_out_of_step) => {
+                self.insert(producer, more, now)
+            }
+            Ok((producer, _)) => drop(self.table().remove(&(producer.id, producer.epoch))),
+            Err(_) => {}
+        }
+    }
+
+    fn forget(&self, _: Scope) {
+        self.table().clear();
     }
 }
 

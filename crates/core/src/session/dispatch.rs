@@ -51,6 +51,7 @@ impl Session {
             api.requests.add(1);
         }
         let rule = self.header_stages(key, version, now).map_err(|why| out.close_for(why)).ok()?;
+        out.note_api(rule.key);
         let scan = self.pipeline.spares.take();
         let id = self.pipeline.push(Exchange {
             rule,

@@ -45,6 +45,7 @@ use crate::{
     Now,
     cluster::topology::Topology,
     config::Address,
+    fleet::lockstep::Updates,
     groups::members::Members,
     observe::metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
     rules::{Side, View, Views},
@@ -372,6 +373,7 @@ impl Session {
         }
         self.refresh();
         self.replay_batches(now, out);
+        self.renew_claimed(now, out);
         self.route_waiting(now, out);
         self.complete_held(now, out);
         self.complete_due(now, out);
@@ -485,6 +487,10 @@ impl Session {
             }
             if let Err(why) = self.before_reply(&mut done, now) {
                 return out.close_for(why);
+            }
+            out.note_api(done.rule.key);
+            if done.rule.key == ApiKey::INIT_PRODUCER_ID && !done.scan.keys.is_empty() {
+                out.awaits = Some(Updates::ALL);
             }
             self.pipeline.spares.give(done.scan);
             match done.state {

@@ -2,8 +2,9 @@
 
 use super::Peer;
 use crate::{
+    fleet::lockstep::Updates,
     observe::{metrics::CloseReason, signal::Signal},
-    rules::request::ScanError,
+    rules::{request::ScanError, transactions},
 };
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, schema::Message};
@@ -17,6 +18,8 @@ pub struct Output {
     pub replies: Vec<Bytes>,
     /// Whether one of the replies is on the side of produces, so that a switch of only that side makes it old.
     pub of_produces: bool,
+    /// In [lockstep](crate::fleet::lockstep): nothing may leave before all peers have this update.
+    pub awaits: Option<u64>,
     /// Connections to brokers that must be closed; what is queued for them is dropped.
     pub drop_links: Vec<Peer>,
     /// A broker to connect to, or to log in to again, with what the client has just shown: see [`Session::logged_in`](super::Session::logged_in).
@@ -63,6 +66,14 @@ impl Close {
 }
 
 impl Output {
+    /// A request or a response of this API passes. Those of transactions change what peers must know.
+    #[inline]
+    pub(crate) fn note_api(&mut self, key: ApiKey) {
+        if transactions::belongs(key) {
+            self.awaits = Some(Updates::ALL);
+        }
+    }
+
     /// The first reason counts.
     pub(crate) fn close_for(&mut self, why: Close) {
         self.close.get_or_insert(why);

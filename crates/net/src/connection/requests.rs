@@ -35,6 +35,9 @@ impl Connection {
             return false;
         }
         self.requests();
+        if self.wait.is_on() {
+            return true;
+        }
         if let Some(moved) = self.move_up(cx) {
             return moved;
         }

@@ -230,7 +230,7 @@ impl Cut<'_> {
 
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
-        if self.run.is_in_fleet() {
+        if self.of.home().commits.holders.is_partial() {
             Box::pin(single_instance::check_producers(&mut self.source, topic, &from)).await?;
         }
         let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
@@ -388,7 +388,9 @@ impl Cut<'_> {
             })??;
             self.check_no_switch()?;
             self.prepare_target(&before);
-            run.store(before, after).await.map(|()| held.moved(self.to))
+            run.store(before, after).await?;
+            held.moved(self.to).await;
+            Ok(())
         };
         let result = result.await;
         run.edit(|job| {
@@ -410,7 +412,7 @@ impl Cut<'_> {
                 break ends;
             }
         };
-        if self.run.is_in_fleet() {
+        if self.of.home().commits.holders.is_partial() {
             Box::pin(single_instance::check_held(&mut self.source, held, self.topics, &ends)).await?;
         }
         Box::pin(self.copy_rest(&ends)).await?;

@@ -1,4 +1,4 @@
-//! The topics that a fleet cannot migrate: it renews no transactional producer.
+//! The topics that a fleet without peers cannot migrate: it renews no transactional producer.
 
 use super::{
     job::{Stop, Topics, refuse},
@@ -16,7 +16,7 @@ pub(super) async fn check_held(
 ) -> Result<(), Stop> {
     if let Some(id) = held.any_producer() {
         let fact = format!("the transactions of {id:?} use these topics");
-        return refuse(refusals::MIGRATION_IN_FLEET_OF_TRANSACTIONS.after(fact));
+        return refuse(refusals::FLEET_WITHOUT_PEERS.after(fact));
     }
     for (topic, extent) in topics.iter().zip(ends) {
         check_producers(source, topic, extent).await.map_err(|stop| stop.of(topic))?;
@@ -29,7 +29,7 @@ pub(super) async fn check_producers(source: &mut Requests, topic: &str, extent: 
     match source.transactional_producer(topic, extent.partitions.len(), false).await? {
         Some(id) => {
             let fact = format!("the producer with id {id} writes to it in transactions");
-            refuse(refusals::MIGRATION_IN_FLEET_OF_TRANSACTIONS.after(fact))
+            refuse(refusals::FLEET_WITHOUT_PEERS.after(fact))
         }
         None => Ok(()),
     }

@@ -95,10 +95,11 @@ impl Held {
         self.holders().held_producers(self.clock.now()).pop().map(|(id, _)| id)
     }
 
-    /// The migration is stored, and no session has seen it yet.
-    pub(super) fn moved(&self, to: ChainIndex) {
-        if let Some(term) = &self.of.chain(to).active {
-            self.holders().move_held(term.producer_ids.on_chain(to.0).term());
+    /// The migration is stored, and its topics are still held. Peers confirm, or are given up, within [`limits::LOCKSTEP_PATIENCE`].
+    pub(super) async fn moved(&self, to: ChainIndex) {
+        let Some(term) = &self.of.chain(to).active else { return };
+        while !self.holders().move_users(&self.topics, term.producer_ids.on_chain(to.0).term()) {
+            sleep(POLL).await;
         }
     }
 }

@@ -19,8 +19,8 @@ pub(super) fn check(serving: &VirtualCluster, topics: &[Selection], to: &Target)
     if topics.iter().any(|of| serving.is_zoned(&of.topic) && serving.chain_of(&of.topic).is_none()) {
         return Err(Code::NotByClientId.because(refusals::ZONE_LOGS_AS_ONE.to_string()));
     }
-    if serving.home().order_guard.is_shared() {
-        return Err(Code::NotByClientId.because(refusals::RESET_OF_UNKNOWN_CONSUMER.problem()));
+    if serving.home().commits.holders.is_partial() {
+        return Err(Code::NotByClientId.because(refusals::FLEET_WITHOUT_PEERS.to_string()));
     }
     if matches!(to, Target::Shift(_)) {
         return Err(Code::OutOfRange.because("a consumer without a group has no committed offset to shift"));

@@ -8,6 +8,7 @@ mod commands;
 mod failsafe;
 mod follow;
 mod lead;
+mod lockstep;
 mod peers;
 mod placements;
 mod rerouting;
@@ -30,7 +31,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    peers::Messenger,
+    peers::{Messenger, Steps},
     state::{Batch, Joined, Journals, News, Reading},
 };
 use pointsman_core::{
@@ -63,12 +64,24 @@ impl Reconciler {
         let events = self.events.clone();
         let report = Arc::new(move |news| events.send(Event::Fleet(Box::new(news))));
         let (link, first) = joined.start(&self.around.tasks, report);
+        let steps = peers.clone().map(|peers| {
+            let events = self.events.clone();
+            Steps::start(
+                peers,
+                self.around.clock,
+                &self.around.tasks,
+                Box::new(move || events.send(Event::CaughtUp)),
+            )
+        });
         let peering = peers.map(|peers| {
             let events = self.events.clone();
             let deliver = Arc::new(move |from, news| events.send(Event::Peer(from, news)));
             Peering::new(Messenger::start(peers, &self.around.tasks, deliver), link.batches.clone())
         });
         let permit = Arc::<Permit>::default();
+        if let Some(steps) = &steps {
+            permit.updates.get_or_init(|| steps.lock().updates().clone());
+        }
         let fleet = self.fleet.insert(Box::new(Fleet {
             config,
             digests: Digests::of(&self.config),
@@ -76,6 +89,7 @@ impl Reconciler {
             member,
             link,
             peering,
+            steps,
             permit: permit.clone(),
             journals: Journals::new(),
             state: first.stored.state.clone(),
@@ -259,7 +273,8 @@ impl Reconciler {
             fleet.held_at = self.around.clock.now();
         }
         let has_conflict = fleet.migrations.conflict.is_some();
-        let until = if has_conflict { Now::ZERO } else { fleet.member.serves_until() };
+        let is_behind = !fleet.keep_step(self.around.clock.now());
+        let until = if is_behind || has_conflict { Now::ZERO } else { fleet.member.serves_until() };
         if fleet.permit.set(until, has_conflict || lease == Lease::Fenced, Clock::boot_time) {
             self.snapshots.send_modify(|_| {});
         }

@@ -20,7 +20,7 @@ use pointsman_core::{
     config::{Positions, Replication, VirtualClusterConfig, refusals},
     failover::moves::{Kind, Move, Step, Turn},
     log::migration::Placements,
-    snapshot::Barrier,
+    snapshot::{Barrier, VirtualCluster},
 };
 use std::{collections::BTreeSet, future::Future, sync::Arc};
 
@@ -209,6 +209,9 @@ impl Reconciler {
         if !self.migration.inherited.is_some_and(|generation| self.is_confirmed(generation)) {
             return;
         }
+        if !self.snapshots.borrow().virtual_clusters.iter().all(|of| move_producers(of)) {
+            return;
+        }
         self.migration.inherited = None;
         if self.virtual_clusters.iter().any(|of| of.barrier.is_some()) {
             tracing::warn!(
@@ -230,4 +233,14 @@ impl Reconciler {
             drop(reply.send(Ok(())));
         });
     }
+}
+
+/// The former leader may have stored a migration without moving its transactional producers. Returns whether all peers have that now.
+fn move_producers(of: &VirtualCluster) -> bool {
+    let Some(Barrier::Produces(from, topics)) = of.migrated().and_then(|all| all.barrier.as_ref()) else {
+        return true;
+    };
+    let to = topics.first().and_then(|topic| of.chain_of(topic)).filter(|to| to != from);
+    let term = to.and_then(|to| Some(of.chain(to).active.as_ref()?.producer_ids.on_chain(to.0).term()));
+    term.is_none_or(|term| of.home().commits.holders.move_users(topics, term))
 }

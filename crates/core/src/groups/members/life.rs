@@ -149,6 +149,11 @@ impl Member {
         self.last_seen = now;
     }
 
+    /// It has sent a heartbeat through a peer.
+    pub(super) fn see_elsewhere(&mut self, owns: bool, now: Now) {
+        (self.owns, self.last_seen) = (owns, now);
+    }
+
     /// It has to join again.
     pub(super) fn recall(&mut self) {
         self.is_recalled = true;

@@ -29,7 +29,11 @@ impl Members {
         change: impl FnOnce(&mut Member) -> T,
     ) -> Option<T> {
         let (cluster, _) = self.joined_on(serving, group, id)?;
-        self.table().find(&cluster, group, id).map(change)
+        let mut table = self.table();
+        let member = table.find(&cluster, group, id)?;
+        let (result, member) = (change(member), member.clone());
+        table.announce(&(cluster, group.into()), &member);
+        Some(result)
     }
 
     /// A classic member that has to join again has committed, and begins to join.
@@ -74,12 +78,13 @@ impl Members {
         now: Now,
     ) -> Step {
         let Some((cluster, _)) = self.joined_on(serving, group, id) else { return Step::Rejoin };
+        let Some((step, asked)) = self.change(serving, group, id, |own| own.revoke(owns, now)) else {
+            return Step::Rejoin;
+        };
         let mut table = self.table();
         let left = table.left(&cluster);
-        let members = table.groups.get(&(cluster, group.into())).map(|group| &mut group.members);
+        let members = table.groups.get(&(cluster, group.into())).map(|group| &group.members);
         let Some(members) = members else { return Step::Rejoin };
-        let Some(own) = members.iter_mut().find(|member| member.id == id) else { return Step::Rejoin };
-        let (step, asked) = own.revoke(owns, now);
         let is_awaited = |other: &Member| other.is_reading(asked) && other.is_stale(left);
         if step == Step::Wait && !members.iter().any(is_awaited) { Step::Rejoin } else { step }
     }

@@ -102,7 +102,7 @@ impl Members {
 
 impl Group {
     /// Adds a member of another instance, unless it is known.
-    fn learn_join(&mut self, id: &str, since: u64, standing: Standing) {
+    pub(super) fn learn_join(&mut self, id: &str, since: u64, standing: Standing) {
         if self.members.iter().any(|m| m.id == id && m.since >= since) {
             return;
         }

@@ -8,13 +8,15 @@
 //!                                     └──── Fetch at another offset, after the window or a switch ─┴─▶ Elsewhere
 //! ```
 
-use crate::{Now, limits};
+mod sharing;
+
+use crate::{Now, fleet::lockstep::Outlet, limits};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -29,19 +31,27 @@ pub struct Seeks {
     is_active: AtomicBool,
     /// The oldest first.
     clients: Mutex<VecDeque<Client>>,
+    /// Only with peers.
+    outlet: OnceLock<Outlet>,
 }
 
 #[derive(Debug, Default)]
 struct Client {
     id: Box<[u8]>,
     seeks: SeeksByPartition,
+    /// Counts its resets.
+    starts: u64,
+    /// With peers: the seeks as they know them.
+    announced: SeeksByPartition,
     /// The latest [`Seek::active_until`].
     active_until: Now,
 }
 
 /// The reset of one partition.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seek {
+    /// With peers: the number of its reset, that of its change, and the process that made it. The highest counts.
+    version: (u64, u64, u64),
     target: i64,
     /// The `VirtualCluster::offset_space` of the target.
     space: Option<u64>,
@@ -56,7 +66,7 @@ pub struct Seek {
     at: Option<i64>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 enum Stage {
     Waiting,
     Told,
@@ -92,6 +102,7 @@ impl Seek {
     pub fn new(target: i64, space: Option<u64>, now: Now) -> Self {
         let until = now + limits::SEEK_WINDOW;
         Self {
+            version: (0, 0, 0),
             target,
             space,
             until,
@@ -145,6 +156,13 @@ impl Seek {
             self.stage = Stage::Listed;
         }
         Some(if space == self.space { Listed::Target(self.target) } else { Listed::LogStart })
+    }
+
+    /// One that needs no further request, at any time.
+    fn ended(self) -> Self {
+        let stage =
+            if matches!(self.stage, Stage::Told | Stage::Listed) { Stage::Elsewhere } else { self.stage };
+        Self { stage, is_shared: false, ..self }
     }
 
     fn owes_answer(&self, now: Now) -> bool {
@@ -209,13 +227,16 @@ impl Seeks {
         }
         let mut client = earlier.unwrap_or_else(|| Client { id: id.into(), ..Client::default() });
         client.seeks.retain(|_, seek| now < seek.active_until());
+        client.starts = client.starts.saturating_add(1);
         for (partition, mut seek) in seeks {
+            seek.version.0 = client.starts;
             if let Some(owed) = client.seeks.get(&partition).filter(|earlier| earlier.owes_answer(now)) {
                 (seek.stage, seek.told_on, seek.is_shared) = (Stage::Told, owed.told_on, owed.is_shared);
             }
             client.seeks.insert(partition, seek);
         }
         client.update();
+        self.announce(&mut client, now);
         clients.push_back(client);
         self.is_active.store(true, Ordering::Relaxed);
         true
@@ -248,12 +269,14 @@ impl Seeks {
     pub(crate) fn with<T>(
         &self,
         client_id: &[u8],
+        now: Now,
         act: impl FnOnce(&mut SeeksByPartition) -> T,
     ) -> Option<T> {
         let mut clients = self.clients();
         let client = clients.iter_mut().find(|client| *client.id == *client_id)?;
         let result = act(&mut client.seeks);
         client.update();
+        self.announce(client, now);
         Some(result)
     }
 }

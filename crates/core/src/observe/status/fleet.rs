@@ -4,7 +4,7 @@ use super::Status;
 use crate::{
     cluster::health::Standing,
     config::{Decide, OnStateLoss},
-    fleet::{DifferingPart, Lease},
+    fleet::{DifferingPart, Lease, lockstep::Pace},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -26,6 +26,8 @@ pub struct FleetStatus {
     pub lease: Lease,
     /// Serving without etcd; `None`: this instance has no `peer_listen`, and waits for nobody.
     pub failsafe: Option<FailsafeStatus>,
+    /// Whether it knows the transactions of all instances; `None`: it has no `peer_listen`.
+    pub lockstep: Option<Pace>,
     /// The generation of the state in etcd.
     pub generation: u64,
     /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the routing or the migrated topics.

@@ -1,16 +1,17 @@
 //! Transactional producers in a mesh: transactions that have no chain yet, replaced producers, and where each producer was last.
 
 use super::{Holder, Holders, Identity, Renewal};
-use crate::{limits::REPLACED_PRODUCERS, producers::producer_ids::ProducerIds};
+use crate::producers::producer_ids::ProducerIds;
 use std::sync::Arc;
 
 impl Holders {
     /// Begins a transaction that no cluster has yet. Returns false if one is open, or may be open without this table knowing it.
     pub(crate) fn defer(&self, producer: Identity) -> bool {
-        let mut table = self.table();
-        let is_shared = table.is_shared;
-        let holder = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
-        holder.filter(|h| !is_shared && h.open.is_none()).map(|h| h.deferred = true).is_some()
+        let defer = |holder: &mut Holder| {
+            holder.deferred |= holder.open.is_none();
+            holder.open.is_none()
+        };
+        !self.is_partial() && self.edit(producer, defer) == Some(true)
     }
 
     /// Whether no coordinator has confirmed the transaction that this producer has begun.
@@ -22,7 +23,7 @@ impl Holders {
     pub(crate) fn is_idle(&self, producer: Identity) -> bool {
         let table = self.table();
         let is_idle = |h: &Holder| h.epoch == producer.epoch && !h.deferred && h.open.is_none();
-        !table.is_shared && table.producers.get(&producer.id).is_some_and(is_idle)
+        !table.is_partial() && table.producers.get(&producer.id).is_some_and(is_idle)
     }
 
     /// The open transaction of a producer has this topic.
@@ -42,10 +43,7 @@ impl Holders {
         let mut table = self.table();
         let former = table.names.get(name).copied().filter(|id| *id != by);
         let former = former.and_then(|id| Some(Identity { id, epoch: table.producers.get(&id)?.epoch }));
-        table.replaced.extend(former);
-        if table.replaced.len() > REPLACED_PRODUCERS {
-            table.replaced.pop_front();
-        }
+        former.into_iter().for_each(|former| table.announce_replaced(former));
     }
 
     pub(crate) fn is_replaced(&self, producer: Identity) -> bool {

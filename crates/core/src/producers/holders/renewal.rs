@@ -21,11 +21,12 @@ impl Holders {
             let freed = holder.set_renewal(here.map_or(Renewal::None, |here| Renewal::Done(term, here)));
             table.bytes -= freed;
         }
+        table.announce(producer.id);
     }
 
     /// The renewal for this producer has failed permanently.
     pub fn forget(&self, producer: i64) {
-        self.table().forget(producer);
+        self.table().remove(producer);
     }
 
     /// How the cluster of this term knows a producer of another one, if it was given an id there.
@@ -56,6 +57,9 @@ impl Holders {
         let begun = *holder.begun.entry((topic.clone(), partition)).or_insert(sequence);
         let more = holder.begun.len() - before;
         table.bytes += PARTITION * more;
+        if more > 0 {
+            table.announce_with(producer.id, &[((topic.clone(), partition), begun)], &[]);
+        }
         Some((here, sequence.wrapping_sub(begun) & i32::MAX))
     }
 }

@@ -47,13 +47,16 @@ impl Usage {
         TOPIC * self.0.len()
     }
 
-    fn note(&mut self, topic: &Arc<str>, now: Now) {
-        if self.0.insert(topic.clone(), now).is_none() {
+    /// Returns whether this is the first use in its hour.
+    pub(super) fn note(&mut self, topic: &Arc<str>, now: Now) -> bool {
+        let before = self.0.insert(topic.clone(), now);
+        if before.is_none() {
             self.0.retain(|_, used| now < *used + PRODUCER_TOPICS);
         }
+        before.is_none_or(|before| before.as_secs() / 3_600 != now.as_secs() / 3_600)
     }
 
-    fn recent(&self, now: Now) -> Names {
+    pub(super) fn recent(&self, now: Now) -> Names {
         let recent = self.0.iter().filter(|(_, used)| now < **used + PRODUCER_TOPICS);
         recent.map(|(topic, _)| topic.clone()).collect()
     }
@@ -66,14 +69,14 @@ impl Holder {
 }
 
 impl Table {
-    fn is_migrating(&self) -> bool {
+    pub(super) fn is_migrating(&self) -> bool {
         !self.leaving.is_empty() || self.moved > 0
     }
 
     /// The producer of a transactional id, if its next request can wait instead of being refused.
     fn may_wait(&self, name: &str, now: Now) -> Option<(i64, &Holder)> {
         let id = *self.names.get(name)?;
-        let holder = self.producers.get(&id).filter(|holder| !self.is_shared && holder.open.is_none())?;
+        let holder = self.producers.get(&id).filter(|holder| !self.is_partial() && holder.open.is_none())?;
         // A batch behind a refused one would become the first of the renewed producer.
         holder.refused_at.is_none_or(|at| now >= at + IN_FLIGHT).then_some((id, holder))
     }
@@ -86,12 +89,16 @@ impl Table {
 impl Holders {
     /// A request of a transaction names this topic.
     pub(crate) fn uses(&self, producer: Identity, topic: &Arc<str>, now: Now) {
-        let Table { producers, bytes, .. } = &mut *self.table();
+        let mut table = self.table();
+        let Table { producers, bytes, .. } = &mut *table;
         if let Some(holder) = producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) {
             let usage = holder.usage.get_or_insert_default();
             *bytes -= usage.bytes();
-            usage.note(topic, now);
+            let is_news = usage.note(topic, now);
             *bytes += usage.bytes();
+            if is_news {
+                table.announce_with(producer.id, &[], std::slice::from_ref(topic));
+            }
         }
     }
 
@@ -138,7 +145,8 @@ impl Holders {
     /// The producers of these topics may end their transactions, and begin none. An empty set ends that.
     pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>, now: Now) {
         let mut table = self.table();
-        (table.leaving, table.leaving_since) = (topics, now);
+        (table.leaving, table.leaving_since, table.leaving_by) = (topics, now, None);
+        table.announce_leaving();
         self.is_migrating.store(table.is_migrating(), Ordering::Release);
     }
 
@@ -200,15 +208,25 @@ impl Holders {
         held.map(|holder| (holder.name.clone(), holder.open.is_some_and(|open| now < open.until))).collect()
     }
 
-    /// The held topics have migrated to the cluster of this term. Their producers are renewed before their next transaction, wherever it is:
+    /// These topics have migrated to the cluster of this term. Their producers are renewed before their next transaction, wherever it is:
     /// a cluster that remembers one of them would see a gap in its sequence numbers.
-    pub fn move_held(&self, term: i64) {
-        let Table { producers, bytes, leaving, moved, .. } = &mut *self.table();
-        for holder in producers.values_mut().filter(|holder| holder.uses_any(leaving)) {
+    ///
+    /// Returns whether all peers know that. Until then it is repeated, and the topics stay held.
+    pub fn move_users(&self, topics: &BTreeSet<Arc<str>>, term: i64) -> bool {
+        let (mut table, mut users) = (self.table(), Vec::new());
+        let Table { producers, bytes, moved, .. } = &mut *table;
+        for (id, holder) in producers
+            .iter_mut()
+            .filter(|(_, holder)| holder.uses_any(topics) && holder.open.is_none_or(|open| open.term != term))
+        {
             *moved += usize::from(holder.moved_to.replace(term).is_none());
             holder.attempts = (0, Now::ZERO);
             *bytes -= holder.set_renewal(Renewal::None);
+            users.push(*id);
         }
+        self.is_migrating.store(table.is_migrating(), Ordering::Release);
+        users.iter().for_each(|id| table.announce(*id));
+        users.iter().all(|id| table.is_confirmed(*id))
     }
 }
 
@@ -271,7 +289,7 @@ mod tests {
         holders.batch(of(0), 9, (&Arc::from("a"), 0), 7);
         holders.hold_topics(names(&["a"]), S);
 
-        holders.move_held(8);
+        holders.move_users(&names(&["a"]), 8);
 
         assert_eq!((holders.here(0, 7), holders.last_in("t0")), (None, Some(8)));
         assert_eq!([0, 1].map(|id| holders.has_moved(id)), [true, false]);
@@ -290,7 +308,7 @@ mod tests {
         holders.hold_topics(names(&["a"]), S);
         assert_eq!(look(), (Some(Wait::Cut), true));
 
-        [7, 8].into_iter().for_each(|term| holders.move_held(term));
+        [7, 8].into_iter().for_each(|term| assert!(holders.move_users(&names(&["a"]), term)));
         holders.hold_topics(Names::new(), S);
 
         holders.forget(0);
@@ -304,7 +322,7 @@ mod tests {
         let holders = using(&[&["a"]]);
         for begun in [S, S + BEGINNING_WAIT] {
             holders.hold_topics(names(&["a"]), begun);
-            holders.move_held(8);
+            holders.move_users(&names(&["a"]), 8);
             holders.hold_topics(Names::new(), begun);
 
             let mut asked = Vec::new();

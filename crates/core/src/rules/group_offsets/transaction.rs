@@ -1,7 +1,7 @@
 //! Offsets in transactions. TxnOffsetCommit writes on the group's coordinator alone, where the offset is committed or aborted with the output.
 //! What belongs on other clusters is written after the commit of the transaction, before its client gets the response.
 //!
-//! Not so in a fleet: EndTxn may pass another instance, and offsets that stayed pending after an abort would be written with a later commit.
+//! Not so in a fleet without peers: after an abort through another instance, pending offsets would be written with a later commit.
 
 use super::{Call, Next, Then, commit::Commit};
 use crate::{
@@ -31,7 +31,7 @@ impl Commit {
             // The last position on a siding says whether it is finished.
             let is_on_siding = plan.commit.home.stamp.is_some_and(|stamp| stamp.at.siding);
             // With synchronous replication no offset may reach a standby before the records of its transaction.
-            if cx.chain.members.is_shared() || self.one_log.synchronous.is_some() {
+            if cx.chain.commits.holders.is_partial() || self.one_log.synchronous.is_some() {
                 if is_on_siding {
                     // The end of the siding makes the group join again. After an abort it then gets the siding again.
                     let at = plan.commit.home.stamp.map(|stamp| stamp.at);

@@ -5,6 +5,7 @@
 use crate::{
     Now,
     access::acl::{Operation, Resource, Rights},
+    fleet::lockstep::Updates,
     groups::reset::{Listed, SeeksByPartition},
     rules::admission::{Amendment, Ruling},
     session::{
@@ -34,7 +35,8 @@ struct Consumer<'a> {
     virtual_cluster: &'a VirtualCluster,
     /// `None`: there are no ACLs.
     rights: Option<&'a Rights>,
-    connection: u64,
+    /// `None`: it must get no error.
+    connection: Option<u64>,
     now: Now,
 }
 
@@ -52,16 +54,17 @@ impl Session {
             header::request_header(&request.form.frame[4..]).ok().and_then(|header| header.client_id);
         let client_id = client_id.filter(|client_id| self.members().seeks.concerns(client_id, now));
         let Some(client_id) = client_id.map(<[u8]>::to_vec) else { return Ok(()) };
+        request.out.awaits = Some(Updates::ALL);
         let acls = self.virtual_cluster.acls.clone();
         let rights = acls.map(|acls| self.rights(&acls));
         self.apply_ruling(request, &mut |session, body| {
             let consumer = Consumer {
                 virtual_cluster: &session.virtual_cluster,
                 rights: rights.as_deref(),
-                connection: session.client.number,
+                connection: session.members().seeks.connection(session.client.number),
                 now,
             };
-            let ruling = session.members().seeks.with(&client_id, |seeks| match key {
+            let ruling = session.members().seeks.with(&client_id, now, |seeks| match key {
                 ApiKey::FETCH => consumer.fetch(body, seeks),
                 _ => consumer.list_offsets(body, seeks),
             });
@@ -101,8 +104,9 @@ impl Consumer<'_> {
             for asked in topic.structs("Partitions") {
                 let (index, offset) = (asked.i32("Partition"), asked.int("FetchOffset"));
                 let seek = seeks.get_mut(&(name.to_owned(), index)).filter(|_| may_read);
-                let refuses =
-                    seek.is_some_and(|seek| seek.refuses_fetch(self.connection, offset, space, self.now));
+                let refuses = seek.zip(self.connection).is_some_and(|(seek, connection)| {
+                    seek.refuses_fetch(connection, offset, space, self.now)
+                });
                 is_refused |= refuses;
                 partitions.push(without_records(index, if refuses { OFFSET_OUT_OF_RANGE } else { 0 }));
             }

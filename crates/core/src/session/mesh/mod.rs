@@ -158,6 +158,7 @@ impl Mesh {
         out.signals.append(&mut effects.signals);
         replies.extend(effects.replies.drain(..).map(|frame| (chain, frame)));
         effects.of_produces = false;
+        out.awaits = out.awaits.max(effects.awaits.take());
         if let Some(why) = effects.close.take() {
             out.close_for(why);
         }

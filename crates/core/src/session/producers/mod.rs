@@ -6,7 +6,7 @@ mod order;
 mod redirect;
 pub(super) mod transactions;
 
-use crate::{Now, snapshot::Chain};
+use crate::{Now, producers::holders::Identity, snapshot::Chain};
 use first::FirstBatches;
 
 /// What the producers of a connection have written, beyond a single request.
@@ -16,6 +16,8 @@ pub(crate) struct Writes {
     redirects: Option<Box<redirect::Redirects>>,
     arrivals: opening::Arrivals,
     first_batches: FirstBatches,
+    /// The producer whose renewal waits until peers know of it.
+    claimed: Option<Identity>,
 }
 
 impl Writes {

@@ -7,6 +7,7 @@
 use crate::{
     Now,
     cluster::topology::CoordinatorKind,
+    fleet::lockstep::Updates,
     observe::{metrics::CloseReason, signal::Signal},
     producers::holders::{Identity, Next},
     rules::{
@@ -64,6 +65,7 @@ impl Session {
             if chain.replication.keeps_offsets() {
                 return Err(self.refuse_transactions(out));
             }
+            out.awaits = Some(Updates::ALL);
             if let Some(timeout) = scan.transaction_timeout {
                 chain.commits.set_timeout(name, timeout);
             }
@@ -75,11 +77,17 @@ impl Session {
             return Ok(());
         }
         let (producer, foreign) = (scan.producer.filter(|_| !misled), scan.stale_producer);
+        let committer = producer.filter(|_| scan.commits_transaction);
         if let Some(producer) = producer {
             self.note_topics(id, producer, 0..scan.topics.len(), now);
         }
         match producer.map(|producer| self.next(id, producer, foreign, (key, version), now, out)) {
-            Some(Ok(())) => Ok(()),
+            Some(Ok(())) => {
+                committer
+                    .into_iter()
+                    .for_each(|of| self.virtual_cluster.home().commits.holders.committing(of));
+                Ok(())
+            }
             Some(Err(code)) if code == transactions::later(key) => Err(self.refuse_transaction(id, code)),
             _ => self.end_lost_transaction(id, frame, out),
         }
@@ -96,10 +104,7 @@ impl Session {
                 commits.offsets.take(producer);
                 0
             }
-            // After a migration this may be the retry of a commit that the former cluster has carried out.
-            Some(producer) if commits.in_doubt(producer.id) || commits.holders.has_moved(producer.id) => {
-                transactions::in_doubt(version)
-            }
+            Some(producer) if commits.may_have_committed(producer) => transactions::in_doubt(version),
             _ => transactions::lost(key, version),
         };
         if key == ApiKey::END_TXN && !scan.commits_transaction && version >= END_GIVES_ID {
@@ -136,7 +141,19 @@ impl Session {
         let cx = view.context();
         let foreign = cx.is_foreign(producer.id)
             && cx.renewed(producer.id).is_none_or(|renewed| renewed.epoch != producer.epoch);
+        let holders = &cx.chain.commits.holders;
+        if let Some(topic) = exchange
+            .scan
+            .topics
+            .get(partition.topic)
+            .and_then(|topic| topic.name.as_ref())
+            .filter(|_| !foreign && cx.is_foreign(producer.id))
+        {
+            // A streamed batch is translated later, and peers must have its first sequence number before.
+            holders.batch(producer, batch.sequence, (topic, partition.index), cx.active.producer_ids.term());
+        }
         let refused = self.next(id, producer, foreign, (ApiKey::PRODUCE, version), now, out).err();
+        out.awaits = out.awaits.max(holders.last_update(producer.id));
         if refused.is_some() {
             self.report_second_chain(id, number, producer.id, out);
         }
@@ -200,7 +217,7 @@ impl Session {
                 return Ok(());
             }
             Next::Lost => return Err(transactions::lost(key, version)),
-            Next::Later => {}
+            Next::Later => self.writes.claimed = commits.holders.has_claim(producer).then_some(producer),
             Next::Renew(transactional_id) => self.ask_identity(id, producer, &transactional_id, out),
         }
         if key == ApiKey::PRODUCE {
@@ -209,7 +226,18 @@ impl Session {
         Err(transactions::later(key))
     }
 
-    /// In a branch: renews a producer whose request waits in front of the branches. Does nothing while an answer to that is due.
+    /// Asks for the renewal that a refused request has claimed, so that its retry finds it done.
+    pub(crate) fn renew_claimed(&mut self, now: Now, out: &mut Output) {
+        // A request that is coming in may have sent half a frame to the coordinator.
+        let claimed = self.writes.claimed.take().filter(|_| self.incoming.is_none());
+        if let Some(producer) =
+            claimed.filter(|of| self.virtual_cluster.home().commits.holders.has_claim(*of))
+        {
+            self.renew_ahead(producer, now, out);
+        }
+    }
+
+    /// Renews a producer whose request waits in front of the branches, or will be retried. Does nothing while an answer to that is due.
     pub(crate) fn renew_ahead(&mut self, producer: Identity, now: Now, out: &mut Output) {
         let is_step = |purpose: &Purpose| matches!(purpose, Purpose::Coordinator { .. } | Purpose::Renew(_));
         if self.links.values().any(|link| link.due().any(is_step)) {
@@ -219,7 +247,11 @@ impl Session {
         else {
             return;
         };
-        let due = self.virtual_cluster.home().commits.holders.renews_ahead(producer, term, now);
+        let holders = &self.virtual_cluster.home().commits.holders;
+        let due = holders.renews_ahead(producer, term, now);
+        if due.is_some() {
+            out.awaits = out.awaits.max(holders.last_update(producer.id));
+        }
         if let Some(transactional_id) = due {
             self.ask_identity(self.pipeline.ids().end, producer, &transactional_id, out);
         }

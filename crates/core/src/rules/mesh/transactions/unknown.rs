@@ -26,8 +26,8 @@ pub(super) fn begin(asked: &Asked, producer: Identity, request: &Struct) -> Opti
     let is_concerned =
         asked.key == ApiKey::END_TXN || (asked.key == ApiKey::INIT_PRODUCER_ID && of.migrated().is_some());
     let has_id = is_concerned && producer.id >= 0 && request.opt_str("TransactionalId").is_some();
-    // A fleet renews no id, so a producer has all its transactions on one chain.
-    if !has_id || holders.knows(producer) || holders.is_shared() {
+    // Without renewals a producer has all its transactions on one chain.
+    if !has_id || holders.knows(producer) || holders.never_renews() {
         return None;
     }
     let origin = ProducerIds::term_of(producer.id).and_then(|term| existing(asked, term));

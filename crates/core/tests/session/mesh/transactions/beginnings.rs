@@ -65,7 +65,7 @@ fn held() -> Rig {
 /// Ends the migration.
 fn release(rig: &mut Rig, has_moved: bool) {
     if has_moved {
-        holders(rig).move_held(0);
+        holders(rig).move_users(&topics(), 0);
     }
     holders(rig).hold_topics(BTreeSet::new(), rig.now);
     rig.set_barrier(None);
