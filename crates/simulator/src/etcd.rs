@@ -70,7 +70,7 @@ impl Etcd {
     pub(crate) fn set_quorum(&self, members: Vec<u8>) {
         if self.quorum.send_replace(members).is_empty() {
             self.store.send_modify(|store| {
-                store.leases.values_mut().for_each(|(length, end)| *end = sys::now() + *length)
+                store.leases.values_mut().for_each(|(length, end)| *end = sys::now() + *length);
             });
         }
     }

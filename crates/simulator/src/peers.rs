@@ -133,7 +133,7 @@ impl Trial {
             });
             match stage.machine.finish(&mut task, PATIENCE).unwrap_or_else(|| Err("no verdict".into())) {
                 Ok((acks, changes)) => {
-                    summary += &format!("{acks} acknowledgements over {changes} switches, ")
+                    summary += &format!("{acks} acknowledgements over {changes} switches, ");
                 }
                 Err(why) => faults.push(why),
             }

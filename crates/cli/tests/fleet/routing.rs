@@ -97,7 +97,7 @@ async fn a_route_comes_and_goes_under_traffic_when_the_last_instance_has_the_fil
             number,
             &new,
             &format!("{old}\n    routes: [{{ topics: x, chain: [primary], name: x }}]"),
-        ))
+        ));
     });
     assert!(world.ask(0, &["reload"]).contains("new would move"));
     (0..3).for_each(|number| {
@@ -105,7 +105,7 @@ async fn a_route_comes_and_goes_under_traffic_when_the_last_instance_has_the_fil
             number,
             "chain: [primary, secondary]\n    routes: [",
             "routes: [{ topics: orders, chain: [primary, secondary] }, ",
-        ))
+        ));
     });
     (0..3).for_each(|number| world.until_shown(number, "new", false));
     // It has to find the places of the chains in the state.

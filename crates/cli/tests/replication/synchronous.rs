@@ -78,7 +78,7 @@ fn so_it_is_in_a_fleet() {
     let Some(etcd) = etcd_or_skip("so_it_is_in_a_fleet") else { return };
     let mut world = configured(2, PATIENT);
     (0..3).for_each(|at| {
-        world.add_instance(&state(std::slice::from_ref(&etcd), host(at), "on_state_loss: fence"))
+        world.add_instance(&state(std::slice::from_ref(&etcd), host(at), "on_state_loss: fence"));
     });
     until_protected(&world, true);
     nothing_acknowledged_is_lost(&world);

@@ -166,7 +166,7 @@ impl SharedFile {
                 }
             }
             (Err(why), _) => {
-                tracing::error!("{}: {why}; the last valid content stays in force", self.path.display())
+                tracing::error!("{}: {why}; the last valid content stays in force", self.path.display());
             }
         }
         self.publish(local);

@@ -19,7 +19,9 @@ pub(crate) enum List {
 
 /// The last answers for each list, and until when they are used. A caller that polls must not fill etcd.
 #[derive(Debug, Default)]
-pub(super) struct Recent([Mutex<Option<(Instant, Arc<UsageAnswers>)>>; List::ALL.len()]);
+pub(super) struct Recent([Mutex<Option<Kept>>; List::ALL.len()]);
+
+type Kept = (Instant, Arc<UsageAnswers>);
 
 /// What the other instances have answered.
 #[derive(Debug, Default)]

@@ -154,7 +154,7 @@ impl Inspection<'_> {
                         sweep.set(&topic, now, Some(shared));
                     }
                     Err(CallError::Code { code: TOPIC_AUTHORIZATION_FAILED, .. }) => {
-                        sweep.set(&topic, now, None)
+                        sweep.set(&topic, now, None);
                     }
                     Err(CallError::Code { code: UNKNOWN_TOPIC_OR_PARTITION, .. }) => {}
                     Err(error) => return Err(error),

@@ -106,7 +106,7 @@ impl Replica for PendingOffsets {
     fn merge(&self, change: &str, _: u64, now: Now) {
         match serde_json::from_str::<(Identity, Option<Pending>)>(change) {
             Ok((producer, Some(more))) if !self.1.get().is_some_and(Outlet::is_out_of_step) => {
-                self.insert(producer, more, now)
+                self.insert(producer, more, now);
             }
             Ok((producer, _)) => drop(self.table().remove(&(producer.id, producer.epoch))),
             Err(_) => {}

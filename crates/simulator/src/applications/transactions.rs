@@ -145,7 +145,7 @@ impl Client {
 
     fn set_outcome(&self, outcome: Outcome) {
         self.notes.writer(|writer| {
-            writer.writes.iter_mut().rev().take(RECORDS).for_each(|write| write.outcome = outcome)
+            writer.writes.iter_mut().rev().take(RECORDS).for_each(|write| write.outcome = outcome);
         });
     }
 

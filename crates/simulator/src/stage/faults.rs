@@ -27,14 +27,14 @@ impl Stage {
         match action {
             Action::Drop(links) => self.faults.links.extend(links.iter().map(|link| (*link, Failure::Drops))),
             Action::Reject(links) => {
-                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Rejects)))
+                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Rejects)));
             }
             Action::Heal(links) => self.faults.links.retain(|link, _| !links.contains(link)),
             &Action::Pause(number) => self.machine.freeze(&process(number.into()), Duration::MAX),
             &Action::Resume(number) => self.machine.freeze(&process(number.into()), Duration::ZERO),
             &Action::Crash(number) => self.remove(number.into()),
             &Action::Terminate(number) => {
-                self.instances.get(&number.into()).into_iter().for_each(|(signal, _)| signal.cancel())
+                self.instances.get(&number.into()).into_iter().for_each(|(signal, _)| signal.cancel());
             }
             &Action::Start(number) => self.supervise(number.into()).map(drop)?,
             &Action::KillEtcd(member) => {
@@ -42,7 +42,7 @@ impl Stage {
                 self.machine.kill(&Node::Etcd(member).to_string());
             }
             Action::StartEtcd(member) => {
-                self.faults.members.take(member).into_iter().for_each(|down| self.start_member(down))
+                self.faults.members.take(member).into_iter().for_each(|down| self.start_member(down));
             }
             &Action::Switch(number) => self.try_switch(number.into(), chain, standby),
         }
@@ -95,7 +95,7 @@ impl Stage {
             self.remove(instance);
             match exit {
                 Err(why) if why.is::<StartError>() => {
-                    crate::log::note(&format!("i{instance} does not start: {why}"))
+                    crate::log::note(&format!("i{instance} does not start: {why}"));
                 }
                 exit => exit.map_err(|why| format!("i{instance} has ended: {why}"))?,
             }

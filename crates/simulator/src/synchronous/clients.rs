@@ -138,7 +138,7 @@ impl Client {
             for answer in sent {
                 match answer.get().await.ok().map(|answer| (error(&answer), answer)) {
                     Some((0, answer)) if !has_failed => {
-                        self.note_written(topic, &answer, due.pop_front().unwrap_or(0))
+                        self.note_written(topic, &answer, due.pop_front().unwrap_or(0));
                     }
                     Some((code, _)) if !has_failed && !RETRIABLE.contains(&code) => {
                         return self.fail(&format!("Produce has error {code}"));

@@ -62,9 +62,9 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
     day.lose_cluster(0)?;
     if day.stage.rng.chance(10) {
         if day.failovers > 0 && day.stage.rng.chance(50) {
-            day.stage.replace_lost()?
+            day.stage.replace_lost()?;
         } else {
-            day.stage.bring_back()?
+            day.stage.bring_back()?;
         }
         day.lose_cluster(1)?;
     }

@@ -121,7 +121,7 @@ fn one_of_20000_partitions_is_found_with_two_requests_for_settings() {
             }
         }));
         drop(alter(cluster, ApiKey::DESCRIBE_CONFIGS, move |_| {
-            _ = most.fetch_max(asked.fetch_add(1, SeqCst) + 1, SeqCst)
+            _ = most.fetch_max(asked.fetch_add(1, SeqCst) + 1, SeqCst);
         }));
     }
 

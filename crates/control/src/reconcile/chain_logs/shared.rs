@@ -124,7 +124,7 @@ impl ChainLogs {
                 copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref());
             }),
             Fact::Overdue(term, standby, why) => {
-                drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()))
+                drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()));
             }
             Fact::Copied(source, batches) => self.sync.recent.learn(source, batches),
             Fact::CommitsCopied(standby, age) => {

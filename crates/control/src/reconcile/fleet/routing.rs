@@ -58,7 +58,7 @@ impl Reconciler {
                 Some(known) => {
                     is_new |= known.routing != stored.routing
                         || known.places != stored.places
-                        || known.since != stored.since
+                        || known.since != stored.since;
                 }
                 None => {
                     let own =

@@ -63,7 +63,7 @@ impl Reconciler {
             let samples = is_due.then(|| traffic.samples(now)).filter(|_| has_peers).unwrap_or_default();
             let store = self.around.changes.as_deref().map(|changes| (changes, format!("traffic/{name}")));
             let keep = |update: &Update| {
-                store.iter().for_each(|(changes, section)| keep_command(changes, section, update))
+                store.iter().for_each(|(changes, section)| keep_command(changes, section, update));
             };
             for update in samples.into_iter().chain(shared.changes(traffic, all, Clock::unix_ms())) {
                 keep(&update);

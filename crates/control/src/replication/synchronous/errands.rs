@@ -147,7 +147,7 @@ impl Runner {
         for (errand, _) in &ready {
             match &errand.job {
                 Job::Commit(group, logs) => {
-                    due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)))
+                    due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)));
                 }
                 Job::Transaction(_) => {}
                 // Entries may have expired or been lost there.

@@ -158,14 +158,14 @@ impl Standby {
                 match answer {
                     Ok(entry) => {
                         _ = found
-                            .insert(log.clone(), link.log(&log).open().number(Fetched::from(entry).stable))
+                            .insert(log.clone(), link.log(&log).open().number(Fetched::from(entry).stable));
                     }
                     Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }) => {
-                        self.marks.forget(|of| of.0 == log)
+                        self.marks.forget(|of| of.0 == log);
                     }
                     // The broker is alive, and will never let the copier read.
                     Err(error) if matches!(link.source.fault(&error), Fault::Lasting(_)) => {
-                        _ = found.insert(log, i64::MAX)
+                        _ = found.insert(log, i64::MAX);
                     }
                     Err(_) => {}
                 }

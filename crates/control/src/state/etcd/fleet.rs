@@ -345,7 +345,7 @@ async fn unread(announced: &mut watch::Receiver<u64>, read: u64) {
             return sleep(WATCH_DELAY).await;
         }
     }
-    pending().await
+    pending::<()>().await;
 }
 
 /// Stores proposals, apart from the rounds: a large state must not delay a renewal.

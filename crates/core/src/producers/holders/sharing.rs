@@ -125,7 +125,7 @@ impl Holders {
         }
         match change {
             Change::Leaving(topics) => {
-                (table.leaving, table.leaving_since, table.leaving_by) = (topics, now, Some(from))
+                (table.leaving, table.leaving_since, table.leaving_by) = (topics, now, Some(from));
             }
             Change::Replaced(producer) => table.note_replaced(producer),
             Change::Holder(entry) if era == table.era => merged = table.merge(*entry, now),

@@ -68,12 +68,12 @@ impl Session {
             _ if is_alone => {}
             // A copy never ends amid a batch.
             ApiKey::PRODUCE if Rule::Acknowledgement.holds() => {
-                held.needs = reading.needs(PRODUCED, |of, _| of.int("BaseOffset").saturating_add(1))
+                held.needs = reading.needs(PRODUCED, |of, _| of.int("BaseOffset").saturating_add(1));
             }
             ApiKey::FETCH if Rule::Watermark.holds() => reading.fetch(&mut held),
             ApiKey::SHARE_FETCH => {
                 held.needs =
-                    reading.needs(FETCHED, |of, open| open.map_or(end(of), |open| open.number(end(of))))
+                    reading.needs(FETCHED, |of, open| open.map_or(end(of), |open| open.number(end(of))));
             }
             ApiKey::LIST_OFFSETS => held.needs = reading.needs(LISTED, |of, _| of.int("Offset")),
             ApiKey::OFFSET_COMMIT if Rule::Commit.holds() => {
@@ -90,7 +90,7 @@ impl Session {
                 cx.chain.commits.asked(scan.ends_for?);
             }
             ApiKey::CREATE_TOPICS | CREATE_PARTITIONS if Rule::Topic.holds() => {
-                held.needs = reading.created(&entry.created)
+                held.needs = reading.created(&entry.created);
             }
             _ => {}
         }

@@ -39,7 +39,7 @@ pub(super) fn exchange(own: PeerId, failsafe: &mut Failsafe, clock: Now, world: 
     for (_, from, _, message) in arrived.collect::<Vec<_>>() {
         match message {
             Message::Ask(ask) if vouch(failsafe, from, ask, world) => {
-                send(own, from, Message::Vouch(ask), world)
+                send(own, from, Message::Vouch(ask), world);
             }
             Message::Vouch(ask) if !world.has(Guard::AskAll) => {
                 let others: Vec<PeerId> = failsafe.others().map(|member| member.id).collect();
@@ -67,7 +67,7 @@ fn vouch(failsafe: &mut Failsafe, from: PeerId, mut ask: Ask, world: &World) -> 
         Some(Guard::RefusePassed) => versions.generation = versions.generation.max(needed.generation),
         Some(Guard::RefuseOldRoster) => versions.roster = needed.roster,
         Some(Guard::RosterInFlight) if versions.roster == failsafe.roster().version => {
-            versions.roster = needed.roster
+            versions.roster = needed.roster;
         }
         _ => {}
     }
