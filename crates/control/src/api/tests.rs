@@ -72,7 +72,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 Request::Migrate(.., reply) => drop(reply),
                 Request::PreviewChain(..) | Request::AddChain(..) => {}
                 Request::RollCall(reply) | Request::ForgetMembers(reply) => {
-                    drop(reply.send(vec!["proxy-3".into()]))
+                    drop(reply.send(vec!["proxy-3".into()]));
                 }
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),

@@ -100,7 +100,7 @@ impl Fleet {
         for (to, sent) in [1, 0].into_iter().zip(sent) {
             match sent {
                 Poll::Ready(Some(message)) if open.map(|link| link.process) == others => {
-                    _ = ends[to].receive(open[to], &message, now, now)
+                    _ = ends[to].receive(open[to], &message, now, now);
                 }
                 Poll::Ready(_) => *links = None,
                 Poll::Pending => {}
