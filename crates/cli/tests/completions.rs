@@ -42,7 +42,7 @@ fn bash_completes_commands_options_and_files() {
                _pointsman pointsman \"${COMP_WORDS[-1]}\" \"${COMP_WORDS[-2]}\"; printf '%s\\n' \"${COMPREPLY[@]}\"";
     let completed = |words: &[&str]| completed("bash", &[], ask, &[&["_"], words].concat());
     let Some(commands) = completed(&["c"]) else { return };
-    assert_eq!(commands, ["check", "certs", "convert", "completions"]);
+    assert_eq!(commands, ["check", "clients", "connections", "certs", "convert", "completions"]);
     let of = |words: &[&str]| completed(words).expect("it was there");
     assert_eq!(of(&["check", "--l"]), ["--live"]);
     assert_eq!(of(&["convert", "k"]), ["kroxylicious"]);
@@ -63,7 +63,7 @@ fn fish_completes_commands_options_and_files() {
         Some(completed("fish", &[], ask, &[line])?.iter().map(word).collect::<Vec<_>>())
     };
     let Some(commands) = completed("pointsman c") else { return };
-    assert_eq!(commands, ["certs", "check", "completions", "convert"]);
+    assert_eq!(commands, ["certs", "check", "clients", "completions", "connections", "convert"]);
     let of = |line: &str| completed(line).expect("it was there");
     assert_eq!(of("pointsman check --l"), ["--live"]);
     assert_eq!(of("pointsman convert k"), ["kroxylicious"]);
@@ -91,7 +91,9 @@ fn zsh_completes_commands_options_and_files() {
     let completed = |words: &[&str]| completed("zsh", &["-f"], ask, &[&["_"], words].concat());
     let Some(commands) = completed(&["c"]) else { return };
     assert!(
-        ["check", "certs", "convert", "completions"].iter().all(|c| commands.iter().any(|word| word == c))
+        ["check", "clients", "connections", "certs", "convert", "completions"]
+            .iter()
+            .all(|c| commands.iter().any(|word| word == c))
     );
     let of = |words: &[&str]| completed(words).expect("it was there").join("\n");
     assert!(of(&["check", ""]).contains("\n--live[Also connect to every cluster,"));
