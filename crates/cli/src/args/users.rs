@@ -32,7 +32,8 @@ pub(crate) struct UsersArgs {
 
 /// Add and remove the users of the admin API
 ///
-/// A viewer may read everything. An operator may also make changes. A running Pointsman uses the changed `admin.users_file` within a second.
+/// A viewer may read everything but users, ACLs and the audit log. An operator may read those too, and make changes.
+/// A running Pointsman uses the changed `admin.users_file` within a second.
 ///
 /// Exit codes: 0 done, 1 nothing was changed, 2 wrong usage.
 #[derive(Debug, Args)]

@@ -2,7 +2,7 @@
 
 use crate::console::{
     schema,
-    stage::{ODD_NAMES, Stage, UNREAD, request},
+    stage::{ODD_NAMES, Stage, UNREAD, request, until_as},
     support::{ground::LIMIT, spawn},
 };
 use pointsman_control::api::generate_openapi;
@@ -46,7 +46,7 @@ pub(crate) fn check_restart(stage: &mut Stage) {
     let after = failover(stage);
     assert_eq!((&after["steps"], &after["samples"][0]), (&before["steps"], &before["samples"][0]));
     assert_eq!(after["recording"], false);
-    let audit = described("Audit", stage.until("/v1/audit?search=GET+/v1/topics", |_| true));
+    let audit = described("Audit", as_operator(stage, "/v1/audit?search=GET+/v1/topics"));
     assert_eq!(column(&audit["entries"], "status"), [401]);
 }
 
@@ -104,16 +104,24 @@ fn details(stage: &Stage) {
     stage.until(&main("groups/none/members"), |page| page["state"] == "Dead");
 }
 
+fn as_operator(stage: &Stage, path: &str) -> Value {
+    until_as("operator", &stage.proxy, path, |_| true)
+}
+
 fn rights(stage: &Stage) {
-    let users = described("Users", stage.until("/v1/users", |_| true));
+    for path in ["users", "acls?search=a", "audit", "virtual-clusters/partners/acls/check"] {
+        let refusal = stage.until(&format!("/v1/{path}"), |_| true);
+        assert_eq!(refusal["error"], "refused: this needs the role operator", "{path}");
+    }
+    let users = described("Users", as_operator(stage, "/v1/users"));
     assert_eq!(
         column(&users["users"], "role"),
         ["operator", "viewer", "client", "client", "client", "super_user"]
     );
-    assert_eq!(described("Acls", stage.until("/v1/acls?search=ACME", |_| true))["total"], 3);
+    assert_eq!(described("Acls", as_operator(stage, "/v1/acls?search=ACME"))["total"], 3);
     let check = |of: &str, more: &str| {
         let usual = "principal=acme&operation=write&resource_type=topic&resource=acme.prices";
-        stage.until(&format!("/v1/virtual-clusters/{of}/acls/check?{usual}&{more}"), |_| true)
+        as_operator(stage, &format!("/v1/virtual-clusters/{of}/acls/check?{usual}&{more}"))
     };
     for (of, more, allowed, reason) in [
         ("partners", "", true, "an ACL allows it"),

@@ -175,16 +175,24 @@ pub(crate) fn commit_start(stream: &mut TcpStream, group: &str, topic: &str, par
 
 /// Sends a request as a viewer.
 pub(crate) fn request(proxy: &Proxy, path: &str) -> TcpStream {
+    request_as("viewer", proxy, path)
+}
+
+fn request_as(role: &str, proxy: &Proxy, path: &str) -> TcpStream {
     let mut stream = connect(proxy.admin);
-    write!(stream, "GET {path} HTTP/1.0\r\nAuthorization: Bearer viewer-token\r\n\r\n")
+    write!(stream, "GET {path} HTTP/1.0\r\nAuthorization: Bearer {role}-token\r\n\r\n")
         .expect("an open connection");
     stream
 }
 
 /// Waits for an answer of the admin API.
 pub(crate) fn until(proxy: &Proxy, path: &str, good: impl Fn(&Value) -> bool) -> Value {
+    until_as("viewer", proxy, path, good)
+}
+
+pub(crate) fn until_as(role: &str, proxy: &Proxy, path: &str, good: impl Fn(&Value) -> bool) -> Value {
     let look = || {
-        let text = std::io::read_to_string(request(proxy, path)).map_err(|e| e.to_string())?;
+        let text = std::io::read_to_string(request_as(role, proxy, path)).map_err(|e| e.to_string())?;
         let body = text.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok());
         body.filter(&good).ok_or(text)
     };

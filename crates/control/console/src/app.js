@@ -3,7 +3,7 @@
 import { get, setCredentials } from "./api.js";
 import { date, duration } from "./format.js";
 import { useLive } from "./live.js";
-import { ROUTES, resolve } from "./routes.js";
+import { isOffered, ROUTES, resolve } from "./routes.js";
 import { badge, failure, href, html, loaded } from "./ui.js";
 import { useEffect, useLayoutEffect, useState } from "./vendor/hooks.js";
 import { render } from "./vendor/preact.js";
@@ -48,7 +48,7 @@ function App() {
 function Frame({ session, onLoggedOut }) {
   const live = useLive(onLoggedOut);
   const [hash, setHash] = useState(location.hash);
-  const { route, params, key } = resolve(hash);
+  const { route, params, key } = resolve(hash, session);
   useLayoutEffect(() => {
     window.onhashchange = () => setHash(location.hash);
   }, []);
@@ -57,7 +57,9 @@ function Frame({ session, onLoggedOut }) {
     document.querySelector("main")?.focus();
     scrollTo(0, 0);
   }, [key]);
-  const entries = ROUTES.filter((entry) => entry.icon && (entry.path !== "fleet" || live.status?.fleet)).map(
+  const offered = ROUTES.filter((entry) => isOffered(entry, session) && (entry.path !== "fleet" || live.status?.fleet));
+  const listed = offered.filter((entry) => entry.icon);
+  const entries = listed.map(
     ({
       path,
       title,

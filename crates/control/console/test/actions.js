@@ -216,7 +216,7 @@ step("an evacuation shows its progress", async () => {
   await inspect("migrations");
 });
 
-step("a viewer sees all of it, and cannot act", async () => {
+step("a viewer sees rules and jobs, but no users or audit log, and cannot act", async () => {
   const viewer = await logIn(ADDRESS, "viewer-token");
   const offered = {
     traffic: ["Open breaker…", "Close…", "Set limit…", "Change…", "Remove…"],
@@ -228,6 +228,11 @@ step("a viewer sees all of it, and cannot act", async () => {
     await shows(viewer.locator("main"), ...names);
     assert.deepEqual(await viewer.locator("button:enabled", { hasText: "…" }).allInnerTexts(), []);
   }
+  for (const path of ["access", "audit"]) {
+    await visit(viewer, path);
+    await shows(viewer.locator("main"), "needs the role operator");
+  }
+  assert.doesNotMatch(await viewer.getByRole("navigation", { name: "Pages" }).innerText(), /Access|Audit/);
   await viewer.close();
   for (const path of ["limits/set", "limits/remove", "breakers/open", "breakers/close", "migrations", "migrations/cancel"]) {
     const options = { method: "POST", headers: { Authorization: "Bearer viewer-token" }, body: '{"topic":"orders"}' };

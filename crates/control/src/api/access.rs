@@ -8,7 +8,7 @@
 //! Checking a password costs CPU time on purpose. So only one is checked at a time, an address that guesses has to
 //! wait, and the last valid password of each user is remembered.
 
-use super::{Api, answer::failure, guard};
+use super::{Api, ROUTES, answer::failure, guard};
 use crate::access::{
     admin_users::{Credentials, Known, UsersFile},
     audit::{Audit, Change, Entry},
@@ -165,7 +165,11 @@ impl Access {
         let credentials = Credentials::of(&request.headers).ok_or(Refused::Anonymous)?;
         let (user, role) = self.check(known, credentials, request.from).await?;
         let caller = caller(Some(user), role);
-        if request.reads || role == Role::Operator { Ok(caller) } else { Err(Refused::Role(caller)) }
+        if role == Role::Operator || request.is_for_viewers() {
+            Ok(caller)
+        } else {
+            Err(Refused::Role(caller))
+        }
     }
 
     async fn check(
@@ -212,6 +216,11 @@ impl RequestInfo {
             headers: request.headers().clone(),
             from: request.extensions().get::<Peer>().map(|peer| peer.0.ip().to_canonical()),
         }
+    }
+
+    fn is_for_viewers(&self) -> bool {
+        let mut restricted = ROUTES.iter().filter(|route| route.method == "GET" && route.needs_operator);
+        self.reads && !restricted.any(|route| route.matches(self.target.path()))
     }
 
     fn entry(&self, caller: Option<&Caller>, status: StatusCode) -> Entry {

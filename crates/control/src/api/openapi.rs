@@ -72,7 +72,7 @@ fn describe(route: &Operation, requests: &mut SchemaGenerator, answers: &mut Sch
     let (first, rest) = route.purpose.split_at(1);
     let mut described = json!({ "operationId": route.id, "summary": first.to_uppercase() + rest });
     let details: Vec<&str> =
-        route.details.into_iter().chain((route.method != "GET").then_some(OPERATOR)).collect();
+        route.details.into_iter().chain(route.needs_operator.then_some(OPERATOR)).collect();
     if !details.is_empty() {
         described["description"] = details.join(" ").into();
     }

@@ -14,6 +14,7 @@ pub(super) struct Operation {
     pub(super) purpose: &'static str,
     pub(super) details: Option<&'static str>,
     pub(super) needs_login: bool,
+    pub(super) needs_operator: bool,
     pub(super) parameters: &'static [Parameter],
     pub(super) body: Option<SchemaOf>,
     pub(super) needs_body: bool,
@@ -57,6 +58,7 @@ pub(super) const fn get(path: &'static str, id: &'static str, purpose: &'static 
         purpose,
         details: None,
         needs_login: true,
+        needs_operator: false,
         parameters: &[],
         body: None,
         needs_body: false,
@@ -65,7 +67,7 @@ pub(super) const fn get(path: &'static str, id: &'static str, purpose: &'static 
 }
 
 pub(super) const fn post(path: &'static str, id: &'static str, purpose: &'static str) -> Operation {
-    Operation { method: "POST", ..get(path, id, purpose) }
+    Operation { method: "POST", needs_operator: true, ..get(path, id, purpose) }
 }
 
 pub(super) const fn parameter(name: &'static str, description: &'static str) -> Parameter {
@@ -94,6 +96,10 @@ impl Operation {
         Self { needs_login: false, ..self }
     }
 
+    pub(super) const fn for_operators(self) -> Self {
+        Self { needs_operator: true, ..self }
+    }
+
     pub(super) const fn parameters(self, parameters: &'static [Parameter]) -> Self {
         Self { parameters, ..self }
     }
@@ -108,6 +114,19 @@ impl Operation {
 
     pub(super) const fn answers(self, answers: &'static [Answer]) -> Self {
         Self { answers, ..self }
+    }
+
+    /// Whether its path, such as `/v1/virtual-clusters/{name}/switch`, matches that of a request.
+    pub(super) fn matches(&self, path: &str) -> bool {
+        let (mut parts, mut found) = (self.path.split('/'), path.split('/'));
+        loop {
+            match (parts.next(), found.next()) {
+                (None, None) => return true,
+                (Some(part), Some(piece))
+                    if part == piece || (part.starts_with('{') && !piece.is_empty()) => {}
+                _ => return false,
+            }
+        }
     }
 }
 

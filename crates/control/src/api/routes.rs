@@ -93,19 +93,7 @@ async fn not_found(uri: Uri) -> Response {
 async fn method_not_allowed(request: Request) -> Response {
     let path = request.uri().path();
     let allowed: Vec<&str> =
-        ROUTES.iter().filter(|route| leads_to(route.path, path)).map(|route| route.method).collect();
+        ROUTES.iter().filter(|route| route.matches(path)).map(|route| route.method).collect();
     let error = format!("method {} not allowed for {path}", request.method());
     reply(StatusCode::METHOD_NOT_ALLOWED, Failure { error, allowed: Some(allowed), ..Failure::default() })
-}
-
-/// Whether a route such as `/v1/virtual-clusters/{name}/switch` matches a path.
-fn leads_to(route: &str, path: &str) -> bool {
-    let (mut parts, mut found) = (route.split('/'), path.split('/'));
-    loop {
-        match (parts.next(), found.next()) {
-            (None, None) => return true,
-            (Some(part), Some(piece)) if part == piece || (part.starts_with('{') && !piece.is_empty()) => {}
-            _ => return false,
-        }
-    }
 }

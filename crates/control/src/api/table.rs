@@ -107,12 +107,15 @@ pub(super) const ROUTES: &[Operation] = &[
         ])
         .answers(&[json::<timelines::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get("/v1/users", "users", "the users of the admin API and of Kafka clients, without credentials")
+        .for_operators()
         .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
         .answers(&[json::<users::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get("/v1/acls", "acls", "the ACLs in force")
+        .for_operators()
         .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
         .answers(&[json::<acls::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get("/v1/audit", "audit", "the newest entries of the audit log")
+        .for_operators()
         .parameters(&[SCOPE, OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
         .answers(&[json::<audit::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get(
@@ -137,6 +140,7 @@ pub(super) const ROUTES: &[Operation] = &[
             json::<Failure>(502, "The coordinator has refused the request or did not answer"),
         ]),
     get("/v1/virtual-clusters/{name}/acls/check", "checkAcls", "whether a principal may do something")
+        .for_operators()
         .parameters(&[
             NAME,
             parameter("principal", "Such as User:alice, or alice").required(),
