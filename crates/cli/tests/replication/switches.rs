@@ -5,6 +5,24 @@ use pointsman_sandbox::{ClusterSpec, client::batch::Stamp};
 use serde_json::json;
 
 #[test]
+fn the_first_start_waits_for_the_primary_instead_of_serving_the_empty_standby() {
+    let mut world = World::with(2, |spec| ClusterSpec { brokers: 3, ..spec });
+    world.clusters[PRIMARY].create_topic(TABLE.0, 1, 3, &[]).expect("a topic");
+    let leader = world.clusters[PRIMARY].leader(TABLE.0, 0).expect("a leader");
+    Client::new(world.clusters[PRIMARY].addresses()[leader]).write(TABLE, "a b");
+    (1..3).for_each(|broker| world.clusters[PRIMARY].kill(broker));
+
+    world.spawn("{ file: state.json }");
+
+    world.until_logged("the first start waits until primary has quorum");
+    until_eq(|| world.status()["clusters"][SECONDARY]["quorum"].clone(), &true);
+    world.kill(PRIMARY);
+    world.revive(PRIMARY);
+    world.until_active(PRIMARY);
+    world.client.until_read(TABLE, "a b");
+}
+
+#[test]
 fn history_keeps_its_offsets_after_a_failover_and_no_offset_is_given_twice() {
     let world = World::copied(2, "a b");
     world.stall(SECONDARY, ORDERS);

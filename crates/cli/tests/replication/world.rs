@@ -87,7 +87,7 @@ impl World {
     }
 
     /// Probes outlast a stall of the sandbox; killed brokers fail them at once.
-    fn spawn(&mut self, state: &str) {
+    pub(super) fn spawn(&mut self, state: &str) {
         let host = host(self.instances.len().try_into().expect("few"));
         let [listen, admin] = [0, 1].map(|at| SocketAddr::from((host, self.ports[at])));
         let mut text = format!(
@@ -225,7 +225,7 @@ impl World {
         until_eq(|| self.instance().log().contains(words), &true);
     }
 
-    fn status(&self) -> Value {
+    pub(super) fn status(&self) -> Value {
         self.instance().get("/v1/status").unwrap_or_default()
     }
 

@@ -1,7 +1,10 @@
 //! Steps of a chain's failover machine, and the actions that they return.
 
 use super::{cluster::ClusterMonitor, reconciler::Reconciler};
-use pointsman_core::failover::{Action, Input, Machine, Moment};
+use pointsman_core::{
+    cluster::health::Standing,
+    failover::{Action, Input, Machine, Moment},
+};
 
 impl Reconciler {
     /// Steps the machine of a chain for each cluster whose standing has changed.
@@ -23,6 +26,15 @@ impl Reconciler {
     }
 
     pub(super) fn step(&mut self, at: usize, input: Input) {
+        if let Input::Standing { cluster, standing: Standing::Lost, .. } = &input
+            && self.chains[at].awaited_source() == Some(cluster)
+        {
+            tracing::warn!(
+                virtual_cluster = self.chains[at].id.name(),
+                "the first start waits until {cluster} has quorum, because no standby has a copy yet; to begin on another cluster, \
+                 put that first in `chain`"
+            );
+        }
         self.step_with(at, |machine, moment| machine.step(input, moment));
     }
 

@@ -199,6 +199,10 @@ impl ChainLogs {
         }
     }
 
+    pub(super) fn has_begun(&self) -> bool {
+        self.clusters.is_some()
+    }
+
     /// The first cluster that is active holds all logs from the beginning.
     pub(super) fn begin(&mut self, active: &str) {
         if let (None, Some(home)) = (&self.clusters, self.id(active)) {

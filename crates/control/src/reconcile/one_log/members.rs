@@ -12,7 +12,7 @@ use pointsman_core::{
     failover::Unready,
     limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER, RETURN_WAIT},
 };
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// After a start, how long the end offsets of both clusters are waited for if the logs have to be opened on another one.
 const START_WAIT: Duration = Duration::from_secs(10);
@@ -43,6 +43,12 @@ impl Chain {
         });
         self.machine.set_unready(unready.collect());
         self.note_out_of_sync();
+    }
+
+    /// The cluster that a replicated chain must begin on. The first active one is the source of all copies, and standbys begin empty.
+    pub(in super::super) fn awaited_source(&self) -> Option<&Arc<str>> {
+        let is_new = self.machine.last().is_none() && !self.one_log.as_ref()?.has_begun();
+        self.clusters.first().filter(|_| is_new && self.wants_copies())
     }
 }
 

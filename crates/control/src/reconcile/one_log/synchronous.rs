@@ -54,6 +54,9 @@ impl Chain {
     }
 
     pub(super) fn note_out_of_sync(&mut self) {
+        if self.awaited_source().is_some() {
+            return self.machine.set_out_of_sync(self.clusters[1..].to_vec());
+        }
         let is_allowed = self.copy.synchronous.unclean_failover || !Rule::Eligibility.holds();
         self.machine.set_out_of_sync(if is_allowed { Vec::new() } else { self.out_of_sync() });
     }
