@@ -3,6 +3,7 @@
 use super::{
     kinds::{BAD_CERTIFICATE, CREDENTIALS, Kind, NOT_VISIBLE, OLD_CERTIFICATE, PENDING, UNREACHABLE},
     scope::{Member, Memory, Scope},
+    sweep::in_time,
 };
 use crate::{
     access::certificates,
@@ -140,7 +141,7 @@ impl Inspection<'_> {
     async fn settings(&mut self, connection: &mut Connection, seen: &Seen) -> Result<(), CallError> {
         let (sweep, now, mut distinct) = (&mut self.memory.settings, self.scope.now, BTreeSet::new());
         sweep.set_names(seen.replicas.keys().filter(|topic| (self.scope.serves)(topic)).cloned());
-        for topics in sweep.due(READINESS_TOPICS, now).chunks(settings::AT_ONCE) {
+        for topics in in_time(&sweep.due(READINESS_TOPICS, now), settings::AT_ONCE) {
             for (topic, answer) in settings::describe(&mut Admin::Broker(connection), topics).await? {
                 match answer {
                     Ok(mut own) => {
@@ -193,7 +194,7 @@ impl Inspection<'_> {
 
     async fn try_names(&mut self, connection: &mut Connection, since: Now) -> Result<(), CallError> {
         for (sweep, kind) in self.memory.rights.iter_mut().zip(&coordinated::KINDS) {
-            for names in sweep.due(READINESS_NAMES, since).chunks(coordinated::AT_ONCE) {
+            for names in in_time(&sweep.due(READINESS_NAMES, since), coordinated::AT_ONCE) {
                 let answers = kind.allowed(connection, names).await?;
                 names
                     .iter()

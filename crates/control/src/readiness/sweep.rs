@@ -1,7 +1,8 @@
 //! Answers for many names, of which each round renews only some.
 
-use pointsman_core::Now;
+use pointsman_core::{Now, limits::READINESS_SWEEP};
 use std::{collections::BTreeMap, sync::Arc};
+use tokio::time::Instant;
 
 /// The last answer for each name, with its time. `None`: it was not asked for yet.
 #[derive(Debug, Default)]
@@ -40,6 +41,12 @@ impl<T> Sweep<T> {
     pub(super) fn pending(&self) -> usize {
         self.0.values().filter(|known| known.is_none()).count()
     }
+}
+
+/// Chunks of these names until their time is spent. So a distant or busy cluster gets fewer requests, and its round still ends.
+pub(super) fn in_time(names: &[Arc<str>], size: usize) -> impl Iterator<Item = &[Arc<str>]> + Send {
+    let end = Instant::now() + READINESS_SWEEP;
+    names.chunks(size).take_while(move |_| Instant::now() < end)
 }
 
 #[cfg(test)]

@@ -6,6 +6,9 @@ use std::time::Duration;
 pub const READINESS_CLUSTER: Duration = Duration::from_secs(8);
 /// The time for a connection with its login.
 pub const READINESS_CONNECT: Duration = Duration::from_secs(4);
+/// After this time a round sends no more requests for settings, for groups, or for transactional ids. Three of them leave 3.5 s of
+/// [`READINESS_CLUSTER`].
+pub const READINESS_SWEEP: Duration = Duration::from_millis(1_500);
 /// A round is stale this long after the next one was due: twice [`READINESS_CLUSTER`], and time to compare.
 pub const READINESS_GRACE: Duration = Duration::from_secs(20);
 /// Topics whose settings a round reads on one cluster, with 20 requests. 20,000 take two rounds.

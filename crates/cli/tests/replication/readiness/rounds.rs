@@ -5,6 +5,7 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     sync::atomic::AtomicUsize,
+    time::Duration,
 };
 
 fn metrics(world: &World) -> String {
@@ -99,6 +100,29 @@ fn a_round_tries_half_of_5000_groups_and_none_is_missed() {
     world.until_green();
 }
 
+#[test]
+fn a_standby_too_slow_for_all_groups_in_one_round_is_still_judged() {
+    let world = World::new(2).in_mode("replication: none");
+    drop(alter(&world.clusters[PRIMARY], ApiKey::LIST_GROUPS, |answer| {
+        answer.set(
+            "Groups",
+            Vec::from_iter((0..2_000).map(|n| Struct::new().with("GroupId", format!("g{n}")))),
+        );
+    }));
+    let world = world.green("");
+    let action = Action::Delay(Duration::from_millis(5));
+
+    world.clusters[SECONDARY].inject(Injected {
+        api: ApiKey::HEARTBEAT.0,
+        broker: None,
+        times: usize::MAX,
+        action,
+    });
+
+    world.direct[SECONDARY].set(ORDERS.0, "max.message.bytes", "9000000");
+    world.until_found("warning", "settings", "max.message.bytes 9000000");
+}
+
 /// In passthrough mode only rounds ask for topics, so the sandbox need not hold them.
 #[test]
 fn one_of_20000_partitions_is_found_with_two_requests_for_settings() {
@@ -125,8 +149,10 @@ fn one_of_20000_partitions_is_found_with_two_requests_for_settings() {
         }));
     }
 
-    world.watched("").until_found("blocker", "partitions", "without a leader on secondary: t999\"");
+    let world = world.watched("");
 
+    world.until_found("blocker", "partitions", "without a leader on secondary: t999\"");
+    until_eq(|| most.load(SeqCst) >= 2, &true);
     // A round that has timed out can leave one behind.
     assert!((2..=3).contains(&most.load(SeqCst)), "{most:?}");
 }
