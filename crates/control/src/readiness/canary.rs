@@ -1,6 +1,7 @@
 //! The canary: one record that is written to a cluster with `acks=all`, and read back.
 
 use super::{
+    coordinators::Samples,
     kinds::CANARY,
     scope::{Member, Scope},
 };
@@ -23,19 +24,19 @@ const RETRIED: [i16; 4] =
 const RETRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// `group`: one that must find a coordinator there. In passthrough mode a leader's address leads to Pointsman, so nothing is written.
-pub(super) async fn check(scope: &Scope, member: &Member, group: Option<&str>) -> Option<Finding> {
+/// `samples` must find their coordinators there. In passthrough mode a leader's address leads to Pointsman, so nothing is written.
+pub(super) async fn check(scope: &Scope, member: &Member, samples: &Samples) -> Option<Finding> {
     if !scope.config.canary || scope.is_passthrough {
         return None;
     }
     let attempts = async {
         for _ in 0..RETRIES {
-            match Box::pin(attempt(member, group)).await {
+            match Box::pin(attempt(member, samples)).await {
                 Err(CallError::Code { code, .. }) if RETRIED.contains(&code) => sleep(PAUSE).await,
                 result => return result,
             }
         }
-        Box::pin(attempt(member, group)).await
+        Box::pin(attempt(member, samples)).await
     };
     let error = timeout(READINESS_CLUSTER, attempts)
         .await
@@ -46,15 +47,17 @@ pub(super) async fn check(scope: &Scope, member: &Member, group: Option<&str>) -
     Some(CANARY.blocking_if(*name != scope.active.config.name).found(name, &problem))
 }
 
-async fn attempt(member: &Member, group: Option<&str>) -> Result<(), CallError> {
+async fn attempt(member: &Member, samples: &Samples) -> Result<(), CallError> {
     let mut partition = Partition::create(&member.dialer, &member.servers, &CANARY_TOPIC.into()).await?;
     let value = Uuid::new_v4().to_string().into_bytes();
     let offset = partition.append(&value).await?;
     if partition.read(offset).await? != value {
         return Err(CallError::Protocol(format!("offset {offset} has another record than was written")));
     }
-    match group {
-        Some(group) => partition.find_coordinator(group).await,
-        None => Ok(()),
+    for (key_type, sample) in (0..).zip(samples) {
+        if let Some(key) = sample {
+            partition.find_coordinator(key_type, key).await?;
+        }
     }
+    Ok(())
 }

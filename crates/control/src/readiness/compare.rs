@@ -1,6 +1,7 @@
 //! What clients have on the active cluster, and would miss on a standby.
 
 use super::{
+    coordinators,
     inspect::Seen,
     kinds::{
         APPEND_TIME, COPIER_RIGHTS, COPY_INCOMPLETE, FEW_REPLICAS, HARMFUL_SETTINGS, HIDDEN_SETTINGS,
@@ -18,9 +19,6 @@ use pointsman_core::{
     observe::readiness::Finding,
 };
 use std::{collections::BTreeSet, sync::Arc};
-
-/// The logs of the coordinators.
-const COORDINATORS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// A cluster that has answered.
 #[derive(Clone, Copy)]
@@ -40,7 +38,7 @@ impl Side<'_> {
     /// What Pointsman's user lacks for its own work.
     pub(super) fn findings(&self, scope: &Scope) -> Vec<Finding> {
         let name = self.name();
-        let hidden = self.memory.settings.answers().filter(|(_, of)| of.is_none()).map(|(topic, _)| topic);
+        let hidden = self.settings().filter(|(_, of)| of.is_none()).map(|(topic, _)| topic);
         let kind = HIDDEN_SETTINGS
             .blocking_if(scope.positions == Positions::OneLog && !scope.replication.is_external());
         let mut found =
@@ -58,6 +56,11 @@ impl Side<'_> {
 
     fn name(&self) -> &Arc<str> {
         &self.member.config.name
+    }
+
+    /// Those of the topics of clients.
+    fn settings(&self) -> impl Iterator<Item = (&Arc<str>, &Option<Arc<settings::TopicSettings>>)> {
+        self.memory.settings.answers().filter(|(topic, _)| !coordinators::is_log(topic))
     }
 
     fn setting(&self, topic: &str, key: &str) -> Option<&str> {
@@ -112,7 +115,7 @@ impl Pair<'_> {
             .topology
             .topics
             .values()
-            .filter(|of| self.is_used(&of.name) || COORDINATORS.contains(&&*of.name));
+            .filter(|of| self.is_used(&of.name) || coordinators::is_log(&of.name));
         let leaderless = needed.filter(|of| of.partitions.iter().any(|partition| partition.leader < 0));
         let few = seen.replicas.iter().filter_map(|(topic, replicas)| {
             let mut needed = self.standby.min_in_sync(topic);
@@ -134,7 +137,7 @@ impl Pair<'_> {
 
     fn settings(&self) -> [Option<Finding>; 2] {
         let (name, mut harmful, mut others) = (self.standby.name(), Vec::new(), Vec::new());
-        for (topic, expected) in self.active.memory.settings.answers() {
+        for (topic, expected) in self.active.settings() {
             let (Some(expected), Some(Some(found))) = (expected, self.standby.memory.settings.answer(topic))
             else {
                 continue;

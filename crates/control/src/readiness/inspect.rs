@@ -1,6 +1,7 @@
 //! The requests of a round to one cluster. Its connections are new, because old ones outlive a password or a certificate.
 
 use super::{
+    coordinators,
     kinds::{BAD_CERTIFICATE, CREDENTIALS, Kind, NOT_VISIBLE, OLD_CERTIFICATE, PENDING, UNREACHABLE},
     scope::{Member, Memory, Scope},
     sweep::in_time,
@@ -78,7 +79,10 @@ impl Inspection<'_> {
                 .push(kind_of(error).found(name, &format!("a new connection to {name} fails: {error}")));
         })?;
         let seen = metadata(&mut connection).await?;
-        self.brokers(&seen).await;
+        if let Some(broker) = self.brokers(&seen).await {
+            let samples = coordinators::samples(&names);
+            self.found.extend(Box::pin(coordinators::check((name, &seen.topology), broker, &samples)).await);
+        }
         self.settings(&mut connection, &seen).await?;
         self.memory.rights.iter_mut().zip(names).for_each(|(sweep, names)| sweep.set_names(names));
         self.try_names(&mut connection, self.scope.now).await?;
@@ -113,14 +117,16 @@ impl Inspection<'_> {
         live::open_all(all.collect(), READINESS_CONNECT).await
     }
 
-    async fn brokers(&mut self, seen: &Seen) {
+    /// Returns one of the connections, with its node id.
+    async fn brokers(&mut self, seen: &Seen) -> Option<(i32, Connection)> {
         let (name, now) = (&self.member.config.name, certificates::now());
         let (mut expired, mut old) = (Vec::new(), Vec::new());
-        for (address, opened) in self.connect_all(seen).await {
-            match opened.map(|connection| connection.peer_validity()) {
+        let all = self.connect_all(seen).await;
+        for (address, opened) in &all {
+            match opened.as_ref().map(Connection::peer_validity) {
                 Err(error) => {
                     let problem = format!("a new connection to broker {address} of {name} fails: {error}");
-                    self.found.push(kind_of(&error).found(name, &problem));
+                    self.found.push(kind_of(error).found(name, &problem));
                 }
                 // A resumed TLS session outlives the certificate.
                 Ok(Some(validity)) if validity.until <= now => expired.push(address.to_string()),
@@ -136,11 +142,20 @@ impl Inspection<'_> {
             expired,
         ));
         self.found.extend(OLD_CERTIFICATE.naming(name, &format!("certificates of {name} expire"), old));
+        all.into_iter().find_map(|(address, opened)| {
+            let (node, _) = seen.topology.brokers.iter().find(|(_, of)| of.address == address)?;
+            Some((*node, opened.ok()?))
+        })
     }
 
     async fn settings(&mut self, connection: &mut Connection, seen: &Seen) -> Result<(), CallError> {
         let (sweep, now, mut distinct) = (&mut self.memory.settings, self.scope.now, BTreeSet::new());
-        sweep.set_names(seen.replicas.keys().filter(|topic| (self.scope.serves)(topic)).cloned());
+        sweep.set_names(
+            seen.replicas
+                .keys()
+                .filter(|topic| (self.scope.serves)(topic) || coordinators::is_log(topic))
+                .cloned(),
+        );
         for topics in in_time(&sweep.due(READINESS_TOPICS, now), settings::AT_ONCE) {
             for (topic, answer) in settings::describe(&mut Admin::Broker(connection), topics).await? {
                 match answer {
@@ -157,6 +172,8 @@ impl Inspection<'_> {
                     Err(CallError::Code { code: TOPIC_AUTHORIZATION_FAILED, .. }) => {
                         sweep.set(&topic, now, None);
                     }
+                    // Hosted clusters keep these to themselves.
+                    Err(_) if coordinators::is_log(&topic) => sweep.set(&topic, now, None),
                     Err(CallError::Code { code: UNKNOWN_TOPIC_OR_PARTITION, .. }) => {}
                     Err(error) => return Err(error),
                 }
@@ -220,6 +237,9 @@ impl Inspection<'_> {
             sweep.answers().filter_map(|(name, why)| Some(format!("User:{name} ({})", why.as_ref()?)));
         let what = format!("logins of principals fail on {}", config.name);
         self.found.extend(CREDENTIALS.naming(&config.name, &what, failed));
+        let what =
+            format!("the rights of principals with their own login are not checked on {}", config.name);
+        self.found.extend(NOT_VISIBLE.naming(&config.name, &what, config.access.credentials.keys()));
     }
 
     fn note_pending(&mut self) {

@@ -138,6 +138,12 @@ pub(super) const FEW_REPLICAS: Kind = Kind {
     consequence: "Brokers can refuse records with acks=all.",
     remedy: "Start the missing brokers, add replicas, or lower min.insync.replicas.",
 };
+pub(super) const NO_COORDINATOR: Kind = Kind {
+    check: "partitions",
+    severity: Blocker,
+    consequence: "Groups or transactional producers find no coordinator, and wait.",
+    remedy: "Start more brokers, or lower that setting on each broker.",
+};
 pub(super) const HARMFUL_SETTINGS: Kind = Kind {
     check: "settings",
     severity: Blocker,

@@ -6,6 +6,7 @@
 mod canary;
 mod clients;
 mod compare;
+mod coordinators;
 mod copy;
 mod external;
 mod inspect;

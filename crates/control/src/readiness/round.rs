@@ -3,7 +3,7 @@
 use super::{
     canary, clients,
     compare::{Pair, Side},
-    external,
+    coordinators, external,
     inspect::{Inspection, Seen},
     kinds::{FAILED, NOT_VISIBLE},
     scope::{Member, Scope},
@@ -49,7 +49,7 @@ async fn inspect(scope: &Scope, member: &Member, names: Option<[Vec<Arc<str>>; 2
         return (None, vec![NOT_VISIBLE.found(name, &problem)]);
     }
     let (mut memory, mut found) = (member.memory.lock().await, Vec::new());
-    let group = names.as_ref().and_then(|[groups, _]| groups.first().cloned());
+    let samples = names.as_ref().map(coordinators::samples).unwrap_or_default();
     let inspection = Inspection { scope, member, memory: &mut memory, found: &mut found };
     let asked = async {
         match names {
@@ -59,7 +59,7 @@ async fn inspect(scope: &Scope, member: &Member, names: Option<[Vec<Arc<str>>; 2
     };
     let (seen, canary) = tokio::join!(
         timeout(READINESS_CLUSTER, Box::pin(asked)),
-        Box::pin(canary::check(scope, member, group.as_deref()))
+        Box::pin(canary::check(scope, member, &samples))
     );
     let seen = seen.unwrap_or_else(|_| Err(CallError::late(READINESS_CLUSTER)));
     // A blocker has the cause already.

@@ -30,7 +30,7 @@ fn refused_logins_are_found_while_old_connections_work() {
     let chain = world.until_found("blocker", "credentials", "User:billing");
     assert!(!chain.to_string().contains("-secret"), "{chain}");
     world.reload("wrong-secret", "second-secret");
-    world.until_green();
+    world.until_found("warning", "coverage", "own login are not checked on secondary: billing");
 
     world.clusters[SECONDARY].refuse_credentials(true);
 

@@ -37,16 +37,53 @@ fn partitions_that_need_a_dead_broker_are_blockers_despite_quorum() {
     let world = World::with(2, |spec| ClusterSpec { brokers: 3, ..spec }).in_mode("replication: none");
     for cluster in &world.clusters {
         cluster.create_topic("single", 3, 1, &[("min.insync.replicas", "1")]).expect("a topic");
-        cluster.create_topic("strict", 1, 3, &[("min.insync.replicas", "3")]).expect("a topic");
+        for topic in ["strict", "__transaction_state"] {
+            cluster.create_topic(topic, 1, 3, &[("min.insync.replicas", "3")]).expect("a topic");
+        }
     }
     let world = world.green("");
 
     world.clusters[SECONDARY].kill(2);
 
     world.until_found("blocker", "partitions", "without a leader on secondary: single");
-    world.until_found("blocker", "partitions", "strict has 2 of 3");
+    world.until_found("blocker", "partitions", "__transaction_state has 2 of 3, strict has 2 of 3");
     world.kill(SECONDARY);
     world.revive(SECONDARY);
+    world.until_green();
+}
+
+#[test]
+fn a_standby_with_too_few_brokers_for_the_log_of_transactions_is_a_blocker() {
+    let world = World::new(2).in_mode("replication: none");
+    world.direct[PRIMARY].producer(Some("payments"));
+    let (world, log) = (world.green("canary: false"), ("__transaction_state", 0));
+    assert!(!world.has(SECONDARY, log), "only the canary creates topics");
+    let standby = &world.clusters[SECONDARY];
+
+    // The sandbox would create the log with fewer replicas.
+    let remedies: [&dyn Fn(); 3] = [
+        &alter(standby, ApiKey::FIND_COORDINATOR, |answer| answer.set("ErrorCode", 15)),
+        &alter(standby, ApiKey::METADATA, move |answer| {
+            let others =
+                Vec::from_iter(answer.structs("Topics").filter(|of| of.str("Name") != log.0).cloned());
+            answer.set("Topics", others);
+        }),
+        &alter(standby, ApiKey::DESCRIBE_CONFIGS, |answer| {
+            for broker in answer.structs_mut("Results").filter(|of| of.int("ResourceType") == 4) {
+                let factor = Struct::new().with("Name", "transaction.state.log.replication.factor");
+                broker.set("Configs", vec![factor.with("Value", "3")]);
+            }
+        }),
+    ];
+
+    world.until_found(
+        "blocker",
+        "partitions",
+        "cannot create __transaction_state: it has 1 of the 3 brokers",
+    );
+    world.reload("canary: false", "canary: true");
+    world.until_found("blocker", "canary", "FindCoordinator gets error code 15");
+    remedies.iter().for_each(|remedy| remedy());
     world.until_green();
 }
 

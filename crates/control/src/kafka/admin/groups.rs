@@ -134,7 +134,13 @@ impl Admin<'_> {
 
     /// The node id of a group's coordinator.
     pub(crate) async fn coordinator(&mut self, group: &str) -> Result<i32, CallError> {
-        Ok(self.call(ApiKey::FIND_COORDINATOR, 0..=3, Struct::new().with("Key", group)).await?.i32("NodeId"))
+        self.coordinator_of(0, group).await
+    }
+
+    /// `key_type`: 0 for a group, or 1 for a transactional id, which needs version 1.
+    pub(crate) async fn coordinator_of(&mut self, key_type: i8, key: &str) -> Result<i32, CallError> {
+        let request = Struct::new().with("Key", key).with("KeyType", key_type);
+        Ok(self.call(ApiKey::FIND_COORDINATOR, i16::from(key_type)..=3, request).await?.i32("NodeId"))
     }
 
     /// Makes a cluster that has never had a group create `__consumer_offsets`, by asking for the coordinator of any.

@@ -15,6 +15,8 @@ const INVALID_TOPIC: i16 = 17;
 /// The resource type of topics, and the source of a setting that a topic has itself.
 const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i64 = 1;
+/// The resource type of brokers.
+const BROKER: i8 = 4;
 
 /// The answer to a Metadata request.
 pub(crate) struct Metadata(pub(crate) Struct);
@@ -104,6 +106,16 @@ impl Admin<'_> {
             check(ApiKey::DESCRIBE_CONFIGS, of).map(|()| of.structs("Configs").map(setting).collect())
         };
         Ok(answer.structs("Results").map(|topic| (topic.str("ResourceName").into(), read(topic))).collect())
+    }
+
+    /// A setting of the broker that is asked, whose id is `node`; `None`: it does not show it.
+    pub(crate) async fn broker_setting(&mut self, node: i32, key: &str) -> Result<Option<String>, CallError> {
+        let resource = Struct::new().with("ResourceType", BROKER).with("ResourceName", node.to_string());
+        let request =
+            Struct::new().with("Resources", vec![resource.with("ConfigurationKeys", strings(&[key]))]);
+        let answer = self.send(ApiKey::DESCRIBE_CONFIGS, ANY, request).await?;
+        let mut all = answer.structs("Results").flat_map(|of| of.structs("Configs"));
+        Ok(all.find(|of| of.str("Name") == key).and_then(|of| of.opt_str("Value")).map(Into::into))
     }
 
     pub(crate) async fn create(&mut self, topic: NewTopic<'_>, validate_only: bool) -> Result<(), CallError> {

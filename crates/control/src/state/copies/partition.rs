@@ -80,9 +80,9 @@ impl Partition {
         in_time(Admin::Broker(&mut self.leader).prepare_groups(&self.log.0)).await
     }
 
-    /// Fails unless the cluster has a coordinator for this group.
-    pub(crate) async fn find_coordinator(&mut self, group: &str) -> Result<(), CallError> {
-        in_time(Admin::Broker(&mut self.leader).coordinator(group)).await.map(drop)
+    /// Fails unless the cluster has a coordinator for this group (type 0) or transactional id (type 1).
+    pub(crate) async fn find_coordinator(&mut self, key_type: i8, key: &str) -> Result<(), CallError> {
+        in_time(Admin::Broker(&mut self.leader).coordinator_of(key_type, key)).await.map(drop)
     }
 
     /// The offsets of its records.
