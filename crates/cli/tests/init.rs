@@ -27,6 +27,10 @@ impl Desk {
         let mut command = Command::new(BINARY);
         command.args(line.split_whitespace()).current_dir(self.dir()).env("STATE_DIRECTORY", self.dir());
         command.env("POINTSMAN_ADMIN", format!("127.0.0.1:{}", self.1[3]));
+        command.env(
+            "LOGIN",
+            format!("M required /* ours */ username=p // since May\n password='{PASSWORD}'; // prod"),
+        );
         let output = block_in_place(|| command.output()).expect("the binary");
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     }
@@ -135,6 +139,36 @@ async fn a_refusal_names_its_cause_and_leaves_the_directory_as_it_was() {
             (5, "mine")
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_whole_login_may_come_from_a_variable_and_have_comments() {
+    let (desk, a, b) = (Desk::new(), guarded("a", Vec::new()).await, guarded("b", Vec::new()).await);
+
+    for (lines, code, words) in [
+        ("sasl.jaas.config=${env:NO_LOGIN}", 1, "variable NO_LOGIN is not set"),
+        ("sasl.jaas.config=KafkaClient { M required; };", 1, "between the braces"),
+        ("sasl.jaas.config=${env:LOGIN}", 1, "sasl.mechanism is missing"),
+        ("sasl.jaas.config=${env:LOGIN}\nsasl.mechanism=PLAIN", 0, "wrote pointsman-primary-password.secret"),
+    ] {
+        fs::write(desk.dir().join("login"), format!("security.protocol=SASL_PLAINTEXT\n{lines}"))
+            .expect("a file");
+        let printed = desk.init([&a, &b], "--properties login", code);
+        assert!(printed.contains(words), "{lines}: {printed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn swapped_clusters_and_those_of_another_pointsman_give_a_warning() {
+    let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
+    a.create_topic("orders", 1, 1, &[]).expect("a topic");
+    let warnings =
+        |printed: String| ["check the order", "has used these clusters"].map(|of| printed.contains(of));
+
+    assert_eq!(warnings(desk.init([&a, &b], "-o right.yaml", 0)), [false, false]);
+    assert_eq!(warnings(desk.init([&b, &a], "-o swapped.yaml", 0)), [true, false]);
+    b.create_topic("__pointsman-shop", 1, 1, &[]).expect("a topic");
+    assert_eq!(warnings(desk.init([&a, &b], "-o second.yaml", 0)), [false, true]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -67,6 +67,14 @@ impl Reader<'_> {
         Ok(None)
     }
 
+    /// A value that has to be taken apart, so its variable is read now.
+    fn content(&self, keys: &[&str]) -> Result<Option<String>, String> {
+        let value = self.value(keys)?;
+        let Some(name) = value.as_deref().and_then(variable) else { return Ok(value) };
+        let unset = |_| format!("{}: the environment variable {name} is not set, or is not UTF-8", keys[0]);
+        std::env::var(name).map(Some).map_err(unset)
+    }
+
     /// Follows `${file:PATH:KEY}` of Kafka's configuration providers.
     fn resolved(&self, key: &str, value: String) -> Result<String, String> {
         if value.starts_with("{{") && value.ends_with("}}") {
@@ -132,7 +140,7 @@ impl Reader<'_> {
 
     /// A file that the properties contain as PEM, or name.
     fn file(&mut self, what: &str, inline: &[&str], named: &[&str]) -> Result<Option<String>, String> {
-        if let Some(text) = self.value(inline)? {
+        if let Some(text) = self.content(inline)? {
             let name = format!("{}-{what}.pem", self.source.prefix);
             self.files.push(File::secret(name.clone(), pem(&text)));
             return Ok(Some(quoted(&name)));
@@ -147,7 +155,7 @@ impl Reader<'_> {
     fn sasl(&mut self) -> Result<Mapping, String> {
         let mechanism =
             self.value(&["sasl.mechanism", "sasl.mechanisms"])?.unwrap_or_default().to_uppercase();
-        let options = self.value(&["sasl.jaas.config"])?.map(|text| jaas::options(&text)).transpose();
+        let options = self.content(&["sasl.jaas.config"])?.map(|text| jaas::options(&text)).transpose();
         let options = options.map_err(|why| format!("sasl.jaas.config: {why}"))?.unwrap_or_default();
         let handler =
             self.value(&["sasl.login.callback.handler.class", "sasl.client.callback.handler.class"])?;
@@ -162,6 +170,9 @@ impl Reader<'_> {
                 Ok(sasl(&mechanism).with("token_endpoint", self.token_endpoint(&options)?).with("extensions", self.extensions(&options)?))
             }
             "OAUTHBEARER" | "AWS_MSK_IAM" => Ok(sasl("OAUTHBEARER").with("aws_msk_iam", self.aws(&options)?)),
+            "" if options.contains_key("username") || self.properties.raw("sasl.username").is_some() => {
+                Err("sasl.mechanism is missing; add a line such as sasl.mechanism=SCRAM-SHA-512".into())
+            }
             "" | "GSSAPI" => Err("sasl.mechanism is GSSAPI, or missing; Kerberos needs mode: passthrough, which has no replication".into()),
             _ => Err("sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM".into()),
         }

@@ -3,6 +3,7 @@
 use super::draft::{Cluster, Draft};
 use pointsman_control::live::{self, Report};
 use pointsman_core::{
+    access::reserved,
     cluster::topology::{Topology, is_internal},
     config::Config,
 };
@@ -18,8 +19,8 @@ const HOSTED: [&str; 2] = [".confluent.cloud", ".kafka-serverless."];
 /// Beginnings of the topics of registries and of vendors' brokers.
 const LOCAL: [&str; 3] = ["_schemas", "_confluent", "_redpanda"];
 
-/// `config`: the draft with the addresses that the user has given.
-pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<(), String> {
+/// `config`: the draft with the addresses that the user has given. Returns a line for each warning.
+pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<String, String> {
     let [primary, secondary] = [0, 1].map(|at| Box::pin(live::ask(&config.clusters[at], config)));
     let (primary, secondary) = tokio::join!(primary, secondary);
     let (primary, secondary) =
@@ -39,7 +40,21 @@ pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<(
         .map(ToString::to_string)
         .collect();
     draft.excluded.sort();
-    Ok(())
+    Ok(warnings([&primary, &secondary]))
+}
+
+/// Signs that these are not the clusters that the user means. `check --live` cannot tell them from a set-up in use.
+fn warnings(both: [&Topology; 2]) -> String {
+    let is_state = |topic: &&Arc<str>| reserved::is_topic(&***topic) && &***topic != reserved::CANARY_TOPIC;
+    let used = both.iter().flat_map(|of| of.topics.keys()).filter(is_state).min().map(|topic| {
+        format!(
+            "warning: a Pointsman has used these clusters, and left the topic {topic}; stop it before you run this file, or both copy the \
+             same topics\n"
+        )
+    });
+    let is_swapped = both.map(|of| of.topics.keys().any(|topic| !topic.starts_with('_'))) == [false, true];
+    let swapped = "warning: only the secondary has topics, and clients see those of the primary; check the order of the two addresses\n";
+    used.unwrap_or_default() + if is_swapped { swapped } else { "" }
 }
 
 fn topology(cluster: &Cluster, report: &Report) -> Result<Arc<Topology>, String> {

@@ -51,7 +51,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Error> {
     ))
 }
 
-/// Returns a line for each new file.
+/// Returns a line for each new file and each warning.
 fn write(args: &InitArgs) -> Result<String, String> {
     let name =
         args.output.file_name().and_then(OsStr::to_str).ok_or("--output must name a file, in UTF-8")?;
@@ -66,16 +66,16 @@ fn write(args: &InitArgs) -> Result<String, String> {
             path.display()
         ));
     }
-    until_signal(async {
+    let warnings = until_signal(async {
         let trial = Trial::new(directory, &files)?;
         let config = trial.load(draft.text()?)?;
         check_entrance(args, &config)?;
-        discover::complete(&mut draft, &config).await?;
-        trial.load(draft.text()?).map(drop)
+        let warnings = discover::complete(&mut draft, &config).await?;
+        trial.load(draft.text()?).map(|_| warnings)
     })?;
     files.push(File::public(name.to_owned(), draft.text()?));
     output::write(directory, &files, false)?;
-    Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).collect())
+    Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).chain([warnings]).collect())
 }
 
 /// The draft with the given addresses, and the files that it refers to.
