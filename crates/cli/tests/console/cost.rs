@@ -1,4 +1,5 @@
-//! What an open console costs a process with 10,000 topics, 20,000 partitions, 5,000 groups and 1,000 clients, and how fast its pages are.
+//! What readiness and an open console cost a process with 10,000 topics, 20,000 partitions, 5,000 groups and 1,000 clients, and how fast
+//! the pages are.
 //!
 //! It measures the dist build, or the program that `POINTSMAN_BINARY` names.
 
@@ -25,7 +26,7 @@ async fn cost_of_an_open_console() {
     let place = Place::free(&binary, 1).expect("ports");
     let (admin, port, [a, b]) = (place.admin_port, place.ports[0], clusters.each_ref().map(servers));
     let config = format!(
-        "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: none\nclusters: {{ a: {a}, b: {b} }}\n\
+        "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: none\nreadiness: {{ enabled: false }}\nclusters: {{ a: {a}, b: {b} }}\n\
          virtual_clusters: {{ main: {{ listen: 127.0.0.1:{port}, chain: [a, b] }} }}\n"
     );
     let proxy = Pointsman::start_with(&place, &config, "console").expect("it starts");
@@ -38,5 +39,6 @@ async fn cost_of_an_open_console() {
     let bench = Workbench::new().expect("npm");
     let mut node = bench.command("node");
     node.envs(browser::chromium().expect("Chromium"));
+    node.env("CONFIG", place.dir.join("pointsman.yaml"));
     bench.run(node.args(["test/cost.js", &admin.to_string(), &proxy.pid().to_string()]));
 }
