@@ -104,6 +104,23 @@ impl<'a> Applications<'a> {
         self.wait(|client| client.closed.is_none(), |events| records::last_progress(events, clock) >= now)
     }
 
+    /// Gives each client with a [`steady_role`] the time for another record. The judge reports those that never get one.
+    pub(super) fn wait_steady(&self) {
+        let (clock, now) = (self.journal.clock, Some(self.journal.clock.now()));
+        let is_steady = |client: &Client| steady_role(&client.spec.client).is_some();
+        self.note(
+            self.wait(is_steady, |events| is_done(events) || records::last_progress(events, clock) >= now),
+        );
+    }
+
+    /// Gives closed clients the time to leave their groups.
+    pub(super) fn wait_ended(&self) {
+        self.note(self.wait(
+            |client| client.closed.is_some(),
+            |events| events.iter().any(|event| matches!(event, Event::Done { .. })),
+        ));
+    }
+
     pub(super) fn pause_readers(&mut self) -> Result<(), String> {
         self.signal(Client::is_reader, "pause", Driver::pause)
     }
@@ -258,6 +275,12 @@ impl Client {
     fn is_reader(&self) -> bool {
         self.spec.mode == Mode::Consume
     }
+}
+
+/// The role of a client that runs all day at an even pace, so that its silence is a pause.
+pub(super) fn steady_role(client: &str) -> Option<&'static str> {
+    let role = client.strip_prefix("orders-")?.split_once('.')?.1.split('_').next()?;
+    ["producer", "group", "kip-848", "assign"].into_iter().find(|steady| *steady == role)
 }
 
 fn is_done(events: &[Event]) -> bool {

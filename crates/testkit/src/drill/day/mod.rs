@@ -3,6 +3,7 @@
 //! The drill acts as the operator, and reads Pointsman's status for that. The [judge](crate::judge) gets only what the applications saw.
 
 mod applications;
+mod endurance;
 mod journal;
 mod jvm;
 mod options;
@@ -42,6 +43,9 @@ pub fn run(options: &Options) -> Result<(), String> {
 }
 
 fn day(options: &Options, setup: &Setup, seed: u64) -> Result<String, String> {
+    if options.endurance {
+        return endurance::run(options, setup, seed);
+    }
     let events = options.plan(setup, seed);
     let names: Vec<&str> = events.iter().map(|event| event.name()).collect();
     let title = format!("day --setup {} --seeds {seed} --events {}", setup.name, names.join(","));

@@ -24,6 +24,9 @@ cargo xtask drill day [options]
   --set 'KEY: VALUE'    adds or replaces a key of the virtual cluster; may be repeated
   --seeds N,M           a day for each, default 1. The seed chooses the order of the events
   --length SECONDS      the time over which the events are spread, default 90. Each full 90 s have every kind of event
+  --endurance           rounds of all events for --length, by default an hour, and at least three. Memory, open files, the state
+                        and etcd's keys must level off. Prints the clients' pauses for each kind of event
+  --rebalance-delay S   group.initial.rebalance.delay.ms in seconds, default 0. Kafka's own default is 3
   --events A,B          these events, in this order: switch, lose, return, restart, crash, takeover, reset, delete, create, grow;
                         in a mesh: switch-b, lose-b, migrate; in a fleet: kill-leader, pause-instance, lose-etcd, and only
                         here: roll (a rolling restart), etcd (clients must work without it). switch:20 repeats an event
@@ -42,6 +45,7 @@ cargo xtask drill day [options]
 const LIBRARIES: [ClientKind; 7] = [Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
 /// The time for one event of every kind.
 const ROUND: Duration = Duration::from_secs(90);
+const HOUR: Duration = Duration::from_secs(3600);
 
 /// The options of the drill. [`USAGE`] explains them.
 #[derive(Debug)]
@@ -50,7 +54,9 @@ pub struct Options {
     pub(super) keys: Vec<(String, String)>,
     pub(super) seeds: Vec<u64>,
     pub(super) length: Duration,
-    events: Option<Vec<Event>>,
+    pub(super) endurance: bool,
+    pub(super) rebalance_delay: Duration,
+    pub(super) events: Option<Vec<Event>>,
     pub(super) libraries: Vec<ClientKind>,
     pub(super) rate: u32,
     pub(super) brokers: usize,
@@ -72,6 +78,8 @@ impl Options {
             keys: Vec::new(),
             seeds: vec![1],
             length: ROUND,
+            endurance: false,
+            rebalance_delay: Duration::ZERO,
             events: None,
             libraries: LIBRARIES.to_vec(),
             rate: 5,
@@ -85,14 +93,16 @@ impl Options {
             keep: false,
             binary: None,
         };
-        let mut args = args.iter();
+        let (mut args, mut length) = (args.iter(), None);
         while let Some(name) = args.next() {
             let mut value = || args.next().ok_or_else(|| format!("{name} needs a value\n{USAGE}"));
             match name.as_str() {
                 "--setup" => options.setups = list(name, value()?)?,
                 "--set" => options.keys.push(key(value()?)?),
                 "--seeds" | "--seed" => options.seeds = list(name, value()?)?,
-                "--length" => options.length = seconds(name, value()?)?,
+                "--length" => length = Some(seconds(name, value()?)?),
+                "--endurance" => options.endurance = true,
+                "--rebalance-delay" => options.rebalance_delay = seconds(name, value()?)?,
                 "--events" => options.events = Some(events(name, value()?)?),
                 "--clients" => options.libraries = libraries(value()?)?,
                 "--rate" => {
@@ -113,6 +123,11 @@ impl Options {
         if let Some(events) = &options.events {
             options.setups.iter().try_for_each(|setup| plan::check(setup, events))?;
         }
+        if options.endurance {
+            let events = options.events.as_deref().unwrap_or_default();
+            options.setups.iter().try_for_each(|setup| super::endurance::check(setup, events))?;
+        }
+        options.length = length.unwrap_or(if options.endurance { HOUR } else { ROUND });
         Ok(options)
     }
 
@@ -170,6 +185,9 @@ mod tests {
             ("--events roll", "plain has no event roll"),
             ("--events lose", "add return"),
             ("--clients java-2.8", "use java"),
+            ("--endurance --events crash", "hides leaks"),
+            ("--endurance --events delete", "repeats the events"),
+            ("--endurance --setup control", "measures Pointsman"),
             ("--set slots", "KEY: VALUE"),
             ("--rate", "needs a value"),
         ] {

@@ -128,6 +128,10 @@ impl Event {
         }
     }
 
+    pub(super) fn ends_process(self) -> bool {
+        matches!(self, Self::Restart | Self::Crash | Self::Takeover | Self::KillLeader | Self::Roll)
+    }
+
     fn applies_to(self, setup: &Setup) -> bool {
         match self {
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,

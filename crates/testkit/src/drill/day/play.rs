@@ -1,5 +1,7 @@
 //! The course of a day: which clients run, and what each event does.
 
+mod rounds;
+
 use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::Duration;
@@ -22,7 +24,7 @@ use crate::rng::Rng;
 /// Java's topic of [`orders`]. It also has the readers that start late.
 const ORDERS: &str = "orders-java";
 const PAYMENTS: &str = "payments";
-const PRICES: &str = "prices";
+pub(super) const PRICES: &str = "prices";
 const PARTITIONS: u32 = 2;
 const KEYS_PER_PARTITION: u32 = 4;
 /// How long readers pause before a cluster is killed, so that it has unread records.
@@ -40,6 +42,8 @@ pub(super) struct Play<'a> {
     pub(super) stage: Stage<'a>,
     /// The number of the current event. Clients that it starts have it in their names.
     step: usize,
+    /// The round of `--endurance`, or else 0.
+    round: usize,
     /// The chain and the index of the cluster that is down, and since when.
     lost: Option<(usize, usize, Duration)>,
     orders_chain: usize,
@@ -72,6 +76,7 @@ impl<'a> Play<'a> {
             applications,
             stage,
             step: 0,
+            round: 0,
             lost: None,
             orders_chain: 0,
             has_migrated: false,
@@ -87,7 +92,7 @@ impl<'a> Play<'a> {
         played.and(self.finish())
     }
 
-    fn start_servers(&mut self) -> Result<(), String> {
+    pub(super) fn start_servers(&mut self) -> Result<(), String> {
         for cluster in self.stage.chains.iter_mut().flatten() {
             cluster.wait_ready()?;
             cluster.add_user()?;
@@ -316,7 +321,11 @@ impl<'a> Play<'a> {
 
     fn start(&mut self, library: ClientKind, topic: &str, roles: &[Role]) -> Result<(), String> {
         for role in roles {
-            let name = role.name(topic, self.step);
+            let mut name = role.name(topic, self.step);
+            if self.round > 0 && matches!(role, Role::Producer) {
+                // A record of an earlier round must not pass for one of this round.
+                name += &format!("_{}", self.round);
+            }
             let mut spec =
                 DriverSpec { client: name.clone(), group: name, ..self.spec(library, Mode::Consume, topic) };
             match role {

@@ -30,6 +30,9 @@ const PROPERTIES: [(&str, &str); 3] = [
     ("broker.heartbeat.interval.ms", "500"),
     ("log.cleaner.backoff.ms", "5000"),
 ];
+/// With `--endurance`. By default a broker that is killed within a minute of a deletion has those records again.
+const LASTING_DELETIONS: [(&str, &str); 2] =
+    [("log.flush.start.offset.checkpoint.interval.ms", "500"), ("log.initial.task.delay.ms", "1000")];
 const ACLS: &str = "\
 - { allow: User:billing, operations: [READ, WRITE], topic: orders-, pattern: prefixed }
 - { allow: User:billing, operations: [READ, WRITE], topic: [payments, prices] }
@@ -69,12 +72,18 @@ impl<'a> Stage<'a> {
         let kafka = Kafka::install()?;
         let files = setup.is_secure.then(|| Files::make(&binary, &journal.dir.join("files"))).transpose()?;
         let spawn = |name: &&str| {
-            let spec = ClusterSpec {
+            let mut spec = ClusterSpec {
                 properties: PROPERTIES.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec(),
                 methods: files.iter().map(|_| method(name)).collect(),
                 guard: files.as_ref().map(Files::guard),
                 ..ClusterSpec::new(name, options.brokers)
             };
+            let delay = options.rebalance_delay.as_millis().to_string();
+            spec.properties.push(("group.initial.rebalance.delay.ms".to_owned(), delay));
+            if options.endurance {
+                spec.properties
+                    .extend(LASTING_DELETIONS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+            }
             Cluster::spawn(&kafka, spec)
         };
         let chains =
