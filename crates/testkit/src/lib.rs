@@ -15,7 +15,7 @@ pub mod build;
 pub mod clients;
 #[cfg(feature = "drills")]
 pub mod conformance;
-#[cfg(any(feature = "shipped", feature = "drills"))]
+#[cfg(any(feature = "shipped", feature = "launch"))]
 mod debian;
 #[cfg(feature = "shipped")]
 pub mod docs;
@@ -50,7 +50,7 @@ pub mod security;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod skip;
-#[cfg(any(feature = "shipped", feature = "drills"))]
+#[cfg(any(feature = "shipped", feature = "launch"))]
 pub mod tools;
 
 pub use pointsman_sandbox::local::{bad_response, cache, kafka, log, process};

@@ -96,7 +96,11 @@ impl Client {
             stream.set_write_timeout(Some(SILENCE))?;
             Ok(Self { stream: Transport::new(stream, tls)?, buffer: vec![0; size], start: 0, end: 0 })
         };
-        connect().map_err(|e: std::io::Error| format!("connection to {address}: {e}"))
+        let mut client = connect().map_err(|e: std::io::Error| format!("connection to {address}: {e}"))?;
+        if tls.is_some_and(|tls| tls.logs_in) {
+            super::login::scram(&mut client)?;
+        }
+        Ok(client)
     }
 
     /// A handle with which another thread can send on this connection. There is none over TLS.
@@ -125,6 +129,16 @@ impl Client {
         match answer.i16("ErrorCode") {
             0 => Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 }),
             code => Err(format!("a producer id: error code {code}")),
+        }
+    }
+
+    /// Sends a request, and returns its response unless that has an error code at its top level.
+    pub(super) fn call(&mut self, api: (i16, i16), request: &Struct) -> Result<Struct, String> {
+        self.send(&frames::encode(api, request)?)?;
+        let answer = self.receive_whole(api)?;
+        match answer.i16("ErrorCode") {
+            0 => Ok(answer),
+            code => Err(format!("api {}: error code {code}", api.0)),
         }
     }
 

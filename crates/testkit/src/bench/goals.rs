@@ -36,13 +36,12 @@ use Limit::{AtLeast, AtMost};
 use Subject::{Direct, Envoy, Nginx, Passthrough, Pointsman, Splice};
 use Workload::{Busy, Fetch, Half, Idle, Produce, ProduceLarge, Small};
 
-const GOALS: [Goal; 25] = [
+const GOALS: [Goal; 24] = [
     goal("CPU per GB, produce, × best TCP proxy", AtMost(0.75), |r| r.to_best(Pointsman, Produce)),
-    goal("CPU per GB, fetch, × best TCP proxy", AtMost(0.45), |r| r.to_best(Pointsman, Fetch)),
     goal("CPU per GB, produce, × splice loop", AtMost(1.25), |r| {
         r.ratio(Pointsman, Produce, PER_GB, Splice)
     }),
-    goal("CPU per GB, fetch, × splice loop", AtMost(1.25), |r| r.ratio(Pointsman, Fetch, PER_GB, Splice)),
+    goal("CPU per GB, fetch, × splice loop", AtMost(1.05), |r| r.ratio(Pointsman, Fetch, PER_GB, Splice)),
     goal("CPU per GB, produce, × copying loop", AtMost(1.1), |r| {
         r.ratio(Pointsman, Produce, PER_GB, Subject::Copy)
     }),

@@ -12,11 +12,13 @@ mod floor;
 mod frames;
 mod goals;
 mod load;
+mod login;
 mod mesh;
 mod migrated;
 mod one_log;
 mod options;
 mod proc;
+mod production;
 mod profile;
 #[cfg(feature = "drills")]
 mod replication;
@@ -76,6 +78,9 @@ fn run(options: &Options) -> Result<(), String> {
         return print(&format!("{}\n\n{}", proc::machine(), traffic::run(options)?));
     }
     let dir = results_dir(options)?;
+    if options.production {
+        return print(&production::run(options, &dir)?);
+    }
     if options.scale {
         let (results, about) = (Results::create(&dir)?, About::new(options));
         results.write(&about)?;

@@ -25,7 +25,7 @@ const GOALS: [(&str, f64); 5] = [
     ("first term: CPU per GB fetched, × the default configuration", 1.05),
     ("first term: CPU per small request, × the default configuration", 1.05),
     ("after a switch: CPU per GB produced, × the first term", 1.1),
-    ("after a switch: CPU per GB fetched in batches of 16 KiB, × the first term", 1.35),
+    ("after a switch: CPU per GB fetched in batches of 16 KiB, × the first term", 1.2),
 ];
 const WITHOUT_GOAL: &str = "after a switch: CPU per small request, × the first term";
 const MEASURED: &str = "measured";
@@ -132,7 +132,7 @@ impl Subject {
 }
 
 /// The base offset of the first batch that a consumer gets. On a sink it is 0.
-fn fetched_offset(target: &Target) -> Result<i64, String> {
+pub(super) fn fetched_offset(target: &Target) -> Result<i64, String> {
     let mut client = Client::connect(target)?;
     let topic = client.greet(FETCH_TOPIC.0)?;
     // So large that it is cut through, as the measured responses are.

@@ -14,6 +14,9 @@ cargo xtask bench [options]
   --quick               one round of 1 s on the sink: produce, fetch, small, latency (about a minute)
   --tls                 what TLS costs, beside proxies that terminate it: ten rounds of 1 s on the sides tls and tls-tls (about
                         12 minutes; with --sides and --workloads after it, a part of them)
+  --production          TLS on both sides, SCRAM, 1,000 ACLs, usage, limits, two chains and a fleet, after a switch, beside proxies
+                        with TLS, and then the copier: ten rounds of 1 s. --subjects, --workloads and --profile may follow it
+  --baseline FILE       with --production: another pointsman, which is measured in the same rounds
   --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
   --migrated            what a migrated topic costs the other topics of its mesh: ten rounds of 1 s (about 1 minute)
   --one-log             what positions: one_log costs, in the first term and after a switch: 15 rounds of 1 s (about 3 minutes)
@@ -173,6 +176,10 @@ pub(super) struct Options {
     pub(super) profile: Option<Workload>,
     /// Only what the goals are about.
     pub(super) goals: bool,
+    /// All features at once.
+    pub(super) production: bool,
+    /// The binary with which the production set-up is compared.
+    pub(super) baseline: Option<PathBuf>,
     /// The goals of a mesh, instead of subjects and workloads.
     pub(super) mesh: bool,
     /// The cost of a migrated topic for other topics, likewise.
@@ -202,6 +209,8 @@ impl Default for Options {
             binary: None,
             profile: None,
             goals: false,
+            production: false,
+            baseline: None,
             mesh: false,
             migrated: false,
             one_log: false,
@@ -236,6 +245,8 @@ impl Options {
                 "--traffic" => {
                     (options.traffic, options.rounds, options.seconds) = (true, 18, Duration::from_secs(1));
                 }
+                "--production" => options.production(),
+                "--baseline" => options.baseline = Some(crate::build::given(value()?)),
                 "--scale" => options.scale(),
                 "--tls" => {
                     options.tls();
@@ -254,6 +265,14 @@ impl Options {
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
         }
+        if options.baseline.is_some() && !options.production {
+            return Err("--baseline needs --production".to_owned());
+        }
+        if options.production
+            && options.workloads.iter().chain(&options.profile).any(|of| of.has_fixed_rate())
+        {
+            return Err("--production: workloads at a fixed rate are not measured over TLS".to_owned());
+        }
         let default =
             if options.profile.is_some() { vec![Subject::Pointsman] } else { Subject::ALL.to_vec() };
         options.subjects = subjects.unwrap_or(default);
@@ -265,6 +284,13 @@ impl Options {
         self.rounds = 10;
         self.seconds = Duration::from_secs(1);
         self.connections = 10_000;
+    }
+
+    fn production(&mut self) {
+        self.production = true;
+        self.rounds = 10;
+        self.seconds = Duration::from_secs(1);
+        self.workloads = vec![Workload::Produce, Workload::Fetch, Workload::Small];
     }
 
     fn scale(&mut self) {
@@ -395,9 +421,17 @@ mod tests {
 
     #[test]
     fn nonsense_is_refused() {
-        for wrong in
-            ["--rounds 0", "--rounds", "--subjects squid", "--seconds 0", "--sides x", "--profile x", "x"]
-        {
+        for wrong in [
+            "--rounds 0",
+            "--rounds",
+            "--subjects squid",
+            "--seconds 0",
+            "--sides x",
+            "--profile x",
+            "--baseline x",
+            "--production --workloads latency",
+            "x",
+        ] {
             assert!(parse(wrong).is_err(), "{wrong}");
         }
     }

@@ -79,7 +79,7 @@ fn columns(workload: Workload) -> &'static [Column] {
 }
 
 /// What a workload costs: the figure that is compared, less being better.
-fn price(workload: Workload) -> fn(&Cell) -> Option<f64> {
+pub(super) fn price(workload: Workload) -> fn(&Cell) -> Option<f64> {
     match workload {
         Workload::Produce
         | Workload::ProduceLarge

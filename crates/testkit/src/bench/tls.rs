@@ -25,6 +25,10 @@ pub(super) struct Tls {
     pub(super) key: PathBuf,
     /// Both in one file.
     pub(super) keystore: PathBuf,
+    /// The users of Pointsman.
+    pub(super) users: PathBuf,
+    /// Whether clients log in with SCRAM after the handshake.
+    pub(super) logs_in: bool,
     /// How clients connect: each with a full handshake.
     pub(super) client: Arc<ClientConfig>,
     /// What a sink shows that speaks TLS.
@@ -38,7 +42,7 @@ impl Tls {
         let [ca, cert, key, keystore] =
             ["ca.pem", CERTIFICATE, "127.0.0.1.key", "127.0.0.1.keystore.pem"].map(|name| files.path(name));
         let (client, server) = (Arc::new(client(&ca)?), Arc::new(server(&cert, &key)?));
-        Ok(Self { ca, cert, key, keystore, client, server })
+        Ok(Self { ca, cert, key, keystore, users: files.path("users.scram"), logs_in: false, client, server })
     }
 }
 

@@ -74,7 +74,12 @@ impl Sink {
         self.broker.produced()
     }
 
-    fn listen(cluster: &str, tls: Option<&Arc<ServerConfig>>, listed: Option<usize>) -> io::Result<Self> {
+    /// `listed`: the partitions of further topics. With `None` it answers no polls of end offsets.
+    pub(super) fn listen(
+        cluster: &str,
+        tls: Option<&Arc<ServerConfig>>,
+        listed: Option<usize>,
+    ) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         // The longest queue that the kernel allows: a connection that finds it full waits for a second.
         SockRef::from(&listener).listen(i32::MAX)?;
