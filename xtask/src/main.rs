@@ -7,6 +7,7 @@ mod coverage;
 mod deb;
 mod fuzz;
 mod installed;
+mod instructions;
 mod layout;
 mod messages;
 mod release;
@@ -27,6 +28,7 @@ Tasks:
   drill            Failovers of real Kafka under load; --help lists drills and options
   fuzz             Hostile bytes by seed; --help lists targets and options
   installed        Install this checkout as users do, and run the demo outside of the checkout
+  instructions [OLD [NEW]] [--profile NAME]  Instructions per request of the session; compares two commits, or OLD with the working tree
   layout BINARY PROFILE...  Write the linker script that keeps hot functions together, from files of perf record
   matrix           Real clients through Pointsman; --help lists clients and options
   messages [--check]  Write the snapshot of all messages, or list those that differ from it
@@ -54,6 +56,7 @@ fn main() -> ExitCode {
         "drill" => testkit::drill(rest),
         "fuzz" => fuzz::run(rest),
         "installed" => installed::run(rest),
+        "instructions" => instructions::run(rest),
         "layout" => layout::run(rest),
         "matrix" => testkit::matrix(rest),
         "messages" => messages::run(rest),
