@@ -55,9 +55,7 @@ pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
          old: {{ bootstrap_servers: [{old}], health: {{ timeout: 10s }} }}\n  new: {{ bootstrap_servers: [{new}], health: {{ timeout: 10s }} }}\n\
          virtual_clusters:\n  main:\n    listen: 127.0.0.1:{port}\n    chain: [old]\n    routes: [{{ topics: \"new-*\", chain: [new] }}]\n"
     );
-    say(&format!("Pointsman's configuration:\n\n{text}"));
-    let config = Config::parse(&text, "the demo's configuration", run_dir()).map_err(|e| e.to_string())?;
-    let running = Running::start(config).await.map_err(|e| e.to_string())?;
+    let running = start_pointsman(&text).await?;
     let played = play(ClientConfig::new([format!("127.0.0.1:{port}")]), admin).await;
     running.stop().await;
     let (Tally { acknowledged, consumed, misplaced, errors, .. }, moves) = played?;
@@ -88,17 +86,9 @@ pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
 }
 
 async fn play(client: ClientConfig, admin: u16) -> Result<(Tally, Vec<Value>), String> {
-    let (tally, mut producers, mut consumer) =
-        (watch::Sender::new(Tally::default()), JoinSet::new(), JoinSet::new());
-    for partition in 0..2 {
-        producers.spawn(produce(
-            Producer::start(ProducerConfig::new(client.clone(), TOPIC)),
-            partition,
-            tally.clone(),
-        ));
-    }
-    let slow = ConsumerConfig { partition_max_bytes: 200, ..ConsumerConfig::new(client, "billing", TOPIC) };
-    consumer.spawn(consume(Consumer::start(slow), tally.clone()));
+    let slow =
+        ConsumerConfig { partition_max_bytes: 200, ..ConsumerConfig::new(client.clone(), "billing", TOPIC) };
+    let (tally, [producers, _consumer]) = start_clients(&client, slow);
     let mut moves = Vec::new();
     for words in ["migrate orders --to new --create", "migrate back orders"] {
         let now = flow(&tally).await?;
@@ -116,6 +106,24 @@ async fn play(client: ClientConfig, admin: u16) -> Result<(Tally, Vec<Value>), S
     tally.send_modify(|tally| tally.stopping = true);
     producers.join_all().await;
     Ok((until(&tally, |now| now.consumed == now.acknowledged || now.misplaced > 0).await?, moves))
+}
+
+/// Returns the tally, the two producers and the consumer.
+pub(super) fn start_clients(
+    client: &ClientConfig,
+    consumer: ConsumerConfig,
+) -> (watch::Sender<Tally>, [JoinSet<()>; 2]) {
+    let tally = watch::Sender::new(Tally::default());
+    let producer = || Producer::start(ProducerConfig::new(client.clone(), TOPIC));
+    let producers = (0..2).map(|partition| produce(producer(), partition, tally.clone())).collect();
+    let consumer = JoinSet::from_iter([consume(Consumer::start(consumer), tally.clone())]);
+    (tally, [producers, consumer])
+}
+
+pub(super) async fn start_pointsman(text: &str) -> Result<Running, String> {
+    say(&format!("Pointsman's configuration:\n\n{text}"));
+    let config = Config::parse(text, "the demo's configuration", run_dir()).map_err(|e| e.to_string())?;
+    Running::start(config).await.map_err(|e| e.to_string())
 }
 
 fn command(words: &str, admin: u16) -> Result<Value, String> {
@@ -149,7 +157,7 @@ pub(super) async fn until(
     if in_time { Ok(now) } else { Err(format!("the clients stood still for {LIMIT:?}: {now:?}")) }
 }
 
-pub(super) async fn produce(producer: Producer, partition: u8, tally: watch::Sender<Tally>) {
+async fn produce(producer: Producer, partition: u8, tally: watch::Sender<Tally>) {
     let at = usize::from(partition);
     while !tally.borrow().stopping {
         let value = Bytes::from(tally.borrow().acknowledged[at].to_string());
@@ -163,7 +171,7 @@ pub(super) async fn produce(producer: Producer, partition: u8, tally: watch::Sen
     }
 }
 
-pub(super) async fn consume(mut consumer: Consumer, tally: watch::Sender<Tally>) {
+async fn consume(mut consumer: Consumer, tally: watch::Sender<Tally>) {
     loop {
         match consumer.next().await {
             Event::Records { partition, records } => tally.send_modify(|tally| {

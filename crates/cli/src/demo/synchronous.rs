@@ -4,19 +4,19 @@
 
 use super::{
     ground::Ground,
-    migrate::{TOPIC, Tally, consume, flow, produce, until},
+    migrate::{TOPIC, Tally, flow, start_clients, start_pointsman, until},
     print_line, say,
 };
 use crate::run::Running;
 use bytes::Bytes;
-use pointsman_core::{config::Config, log::synchronous::Synchronous, snapshot::Snapshot};
+use pointsman_core::{log::synchronous::Synchronous, snapshot::Snapshot};
 use pointsman_sandbox::{
-    client::{Admin, ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig},
-    local::{kafka::free_ports, process::run_dir},
+    client::{Admin, ClientConfig, ConsumerConfig},
+    local::kafka::free_ports,
 };
 use serde_json::json;
 use std::{collections::BTreeSet, time::Duration};
-use tokio::{sync::watch, task::JoinSet, time::timeout};
+use tokio::time::timeout;
 
 const IN_SYNC: Duration = Duration::from_secs(120);
 
@@ -37,9 +37,7 @@ pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
          virtual_clusters:\n  main:\n    listen: 127.0.0.1:{port}\n    chain: [primary, secondary]\n    \
          replication: synchronous\n    copy: {{ synchronous: {{ timeout: 20s }} }}\n"
     );
-    say(&format!("Pointsman's configuration:\n\n{text}"));
-    let config = Config::parse(&text, "the demo's configuration", run_dir()).map_err(|e| e.to_string())?;
-    let running = Running::start(config).await.map_err(|e| e.to_string())?;
+    let running = start_pointsman(&text).await?;
     let client = ClientConfig::new([format!("127.0.0.1:{port}")]);
     let kept = async { judge(play(&ground, &running, &client).await?, &client, as_json).await }.await;
     running.stop().await;
@@ -55,19 +53,8 @@ async fn play(ground: &Ground, running: &Running, client: &ClientConfig) -> Resu
     let in_sync = snapshots.wait_for(|now| synchronous(now).is_some_and(|of| !of.in_sync.is_empty()));
     timeout(IN_SYNC, in_sync).await.map(drop).map_err(|_| "the secondary has not come into sync")?;
     say("the secondary is in sync; two producers and a consumer start");
-    let (tally, mut producers, mut consumer) =
-        (watch::Sender::new(Tally::default()), JoinSet::new(), JoinSet::new());
-    for partition in 0..2 {
-        producers.spawn(produce(
-            Producer::start(ProducerConfig::new(client.clone(), TOPIC)),
-            partition,
-            tally.clone(),
-        ));
-    }
-    consumer.spawn(consume(
-        Consumer::start(ConsumerConfig::new(client.clone(), "billing", TOPIC)),
-        tally.clone(),
-    ));
+    let (tally, [producers, _consumer]) =
+        start_clients(client, ConsumerConfig::new(client.clone(), "billing", TOPIC));
     let before: u64 = flow(&tally).await?.acknowledged.iter().sum();
     let wait = synchronous(&snapshots.borrow()).and_then(|of| of.waits.recent()).unwrap_or_default();
     say(&format!(
