@@ -16,6 +16,8 @@ use crate::drill::replication::{
 use crate::drill::traffic::table::Figure;
 
 const PARTITIONS: u32 = 3;
+/// Records per second of each producer. Each is a request of its own, and a higher rate starves the broker that starts.
+pub(super) const RATE: u32 = 15;
 
 pub(super) struct Load {
     name: String,
@@ -36,20 +38,20 @@ struct Application {
 impl Load {
     pub(super) fn start(
         stage: &Stage,
-        active: usize,
+        (active, bootstrap): (usize, &str),
         name: &str,
         libraries: &[ClientKind],
     ) -> Result<Self, String> {
-        let (bootstrap, mut applications) = (stage.bootstrap(), Vec::new());
+        let mut applications = Vec::new();
         stage.create_topic(active, name, PARTITIONS as usize, COMPACTED)?;
         for &library in libraries {
             let name = format!("{name}-{}", library.name());
             stage.create_topic(active, &name, PARTITIONS as usize, &[])?;
             let [producer, consumer] = [Mode::Produce, Mode::Consume].map(|mode| {
-                let spec = DriverSpec::new(mode, &name, &bootstrap, &name);
+                let spec = DriverSpec::new(mode, &name, bootstrap, &name);
                 Driver::start(
                     &install(library)?,
-                    &DriverSpec { partitions: PARTITIONS, group: name.clone(), ..spec },
+                    &DriverSpec { partitions: PARTITIONS, rate: RATE, group: name.clone(), ..spec },
                 )
             });
             applications.push(Application {
@@ -64,7 +66,7 @@ impl Load {
         let load = Self {
             name: name.to_owned(),
             applications,
-            table: stage.jobs.begin_writer(&bootstrap, name, writing, "lz4")?,
+            table: stage.jobs.begin_writer(bootstrap, name, writing, "lz4")?,
         };
         load.wait_progress(stage).map(|()| load)
     }
@@ -92,7 +94,7 @@ impl Load {
         Ok(())
     }
 
-    /// After a crash of Pointsman only losses are faults, and the rest is counted.
+    /// After a crash of Pointsman only losses and jumps are faults, and the rest is counted.
     pub(super) fn judge(mut self, stage: &Stage, has_crashed: bool) -> Result<Vec<Figure>, String> {
         self.applications.iter_mut().for_each(|of| of.producer.stop());
         stage.jobs.stop(&self.table)?;
@@ -150,15 +152,26 @@ impl Application {
             ("consumed records that the log lacks", true, vanished.collect()),
             ("records that the group skipped", true, skipped(&seen)),
             ("committed records that it got again", true, reread(&seen, &commits)),
-            ("records out of order", !has_crashed, out_of_order(&Vec::from_iter(firsts))),
+            (
+                "records out of order",
+                !has_crashed && check != "control",
+                out_of_order(&Vec::from_iter(firsts)),
+            ),
             ("duplicates", is_idempotent && !has_crashed, repeated(&values)),
-            ("jumps of offsets", !has_crashed, jumps(&log)),
-            ("application errors", check == "standby", [errors(&produced), errors(&seen)].concat()),
+            ("jumps of offsets", true, jumps(&log)),
+            ("errors of the producer", check == "standby", errors(&produced)),
+            ("errors of the consumer", check == "standby", errors(&seen)),
         ];
         let figures = lines.map(|(line, is_promised, faults)| match is_promised {
             true => Figure::none_of(&format!("{check}: {line}"), library.name(), &faults),
             false => {
-                Figure::without_goal(&format!("{check}: {line}"), library.name(), &faults.len().to_string())
+                let example =
+                    faults.first().map(|first| format!(", first: {first:.100}")).unwrap_or_default();
+                Figure::without_goal(
+                    &format!("{check}: {line}"),
+                    library.name(),
+                    &format!("{}{example}", faults.len()),
+                )
             }
         });
         let count = Figure::without_goal(

@@ -13,17 +13,18 @@ use crate::clients::ClientKind::{self, Aiokafka, Franz, Java, KafkaPython, Kafka
 use crate::drill::one_log::judge;
 use crate::drill::options::{clients, number};
 use crate::drill::traffic::table::Figure;
-use crate::kafka::Release;
+use crate::kafka::{ClusterSpec, Release};
 use load::Load;
 
 /// How to call it.
 pub const USAGE: &str = "\
 cargo xtask drill synchronous [options]
-  --checks A,B          default all
+  --checks A,B          default all but control
                           loss      the active cluster is killed under load and its data deleted, 50 times
                           instance  the same 5 times, and an instance of Pointsman is killed with it
                           standby   the standby is paused, killed and flapping, twice
                           streams   Streams with exactly_once_v2 over 10 losses
+                          control   for comparison: clients bypass Pointsman, and one broker is killed and restarted
   --rounds N            of each check, instead of those numbers
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs
   --brokers 1|3         in each cluster, default 1
@@ -32,14 +33,20 @@ cargo xtask drill synchronous [options]
   --binary PATH         the Pointsman to test, default: build it";
 
 /// Each with its number of rounds.
-const CHECKS: [(&str, (Check, usize)); 4] = [
+const CHECKS: [(&str, (Check, usize)); 5] = [
     ("loss", (Check::Loss, 50)),
     ("instance", (Check::Instance, 5)),
     ("standby", (Check::Standby, 2)),
     ("streams", (Check::Streams, 10)),
+    ("control", (Check::Control, 1)),
 ];
 /// Pauses of a flapping standby: short ones, and one about as long as `copy.synchronous.timeout`.
 const FLAPS_MS: [u64; 4] = [300, 1_500, 5_500, 700];
+/// Before two of three losses the standby stands still for two records of each producer. So each has a batch that is not acknowledged.
+const STALL: Duration = Duration::from_millis(2_000 / load::RATE as u64);
+/// A broker starts in each round. These spare it the verifier and the full collections of a growing heap.
+const QUICK_START: [&str; 4] =
+    ["-XX:-BytecodeVerificationRemote", "-Xms256m", "-Xmn128m", "-XX:MetaspaceSize=128m"];
 
 /// The options of the drill. [`USAGE`] explains them.
 #[derive(Debug)]
@@ -55,6 +62,7 @@ enum Check {
     Instance,
     Standby,
     Streams,
+    Control,
 }
 
 struct Play<'a> {
@@ -66,6 +74,7 @@ impl Options {
     /// Reads the arguments after `drill synchronous`.
     pub fn parse(args: &[String]) -> Result<Self, String> {
         let (mut checks, mut rounds) = (CHECKS.map(|(_, check)| check).to_vec(), None);
+        checks.retain(|(check, _)| *check != Check::Control);
         let mut libraries = vec![Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
         let deployment = Deployment::parse(args, |name, value| {
             match name {
@@ -77,6 +86,9 @@ impl Options {
             Ok(())
         })?;
         checks.iter_mut().for_each(|(_, usual)| *usual = rounds.unwrap_or(*usual));
+        if deployment.brokers == 1 && checks.iter().any(|(check, _)| *check == Check::Control) {
+            return Err("the check control needs --brokers 3".into());
+        }
         Ok(Self { checks, libraries, deployment })
     }
 }
@@ -85,7 +97,8 @@ impl Options {
 pub fn run(options: &Options) -> Result<(), String> {
     options.libraries.iter().try_for_each(|library| crate::clients::install(*library).map(drop))?;
     let mut report = Report::default();
-    report.add(Stage::start(&options.deployment, Release::Current, |_| ()), |stage, figures| {
+    let quick = |spec: &mut ClusterSpec| spec.jvm_args.extend(QUICK_START.map(str::to_owned));
+    report.add(Stage::start(&options.deployment, Release::Current, quick), |stage, figures| {
         stage.start_pointsman(SYNCHRONOUS)?;
         let mut play = Play { stage, active: 0 };
         for &(check, rounds) in &options.checks {
@@ -106,13 +119,23 @@ impl Play<'_> {
         rounds: usize,
         libraries: &[ClientKind],
     ) -> Result<Vec<Figure>, String> {
-        let mut load = Load::start(self.stage, self.active, &format!("{check:?}").to_lowercase(), libraries)?;
+        let bootstrap = match check {
+            Check::Control => self.stage.clusters[self.active].bootstrap(),
+            _ => self.stage.bootstrap(),
+        };
+        let mut load = Load::start(
+            self.stage,
+            (self.active, &bootstrap),
+            &format!("{check:?}").to_lowercase(),
+            libraries,
+        )?;
         for round in 0..rounds {
             self.stage.wait_protected(true)?;
             load.note_commits(self.stage)?;
             load.wait_progress(self.stage)?;
             match check {
                 Check::Standby => self.disturb_standby(&load)?,
+                Check::Control => self.stage.clusters[self.active].restart(&[0])?,
                 _ => self.destroy(round, check == Check::Instance)?,
             }
         }
@@ -125,23 +148,33 @@ impl Play<'_> {
         let (stage, lost) = (&mut *self.stage, self.active);
         stage.wait_protected(true)?;
         let (brokers, instance, begun) = (stage.brokers(), round % stage.instances.len(), Instant::now());
+        if round % 3 < 2 {
+            stage.clusters[1 - lost].pause(&brokers);
+            std::thread::sleep(STALL);
+        }
         if kills_instance {
             stage.instances[instance].process.begin_kill();
         }
         stage.clusters[lost].kill(&brokers);
+        stage.clusters[1 - lost].resume(&brokers);
         if kills_instance {
             stage.instances[instance].process.kill();
             stage.instances[instance].restart()?;
         }
         self.active = 1 - lost;
         stage.wait_active(self.active)?;
+        let served = begun.elapsed();
+        stage.clusters[lost].replace()?;
+        stage.clusters[lost].wait_ready()?;
+        let started = begun.elapsed();
+        stage.wait_protected(true)?;
         eprintln!(
-            "round {}: the {} is destroyed, and the other serves after {:.1?}",
+            "round {}: the {} is destroyed; failover after {served:.1?}, replaced after {started:.1?}, in sync after {:.1?}",
             round + 1,
             NAMES[lost],
             begun.elapsed()
         );
-        stage.clusters[lost].replace()
+        Ok(())
     }
 
     fn disturb_standby(&mut self, load: &Load) -> Result<(), String> {
@@ -167,7 +200,6 @@ impl Play<'_> {
         settle(self.stage, true)
     }
 
-    /// A commit in flight can be partial, so repeated inputs are counted. None may be skipped.
     fn streams(&mut self, rounds: usize) -> Result<Vec<Figure>, String> {
         [INPUT, OUTPUT]
             .into_iter()
@@ -196,16 +228,12 @@ impl Play<'_> {
             judge::missing(&inputs, &judge::inputs(&values(stage, OUTPUT)?)).pop().map_or(Ok(()), Err)
         });
         let (errors, output) = (judge::errors(&tally.finish(stage.patience)), values(stage, OUTPUT)?);
-        let repeated = format!("{} of {}", judge::repeated(&judge::inputs(&output)).len(), inputs.len());
         Ok(vec![
             Figure::none_of("streams: skipped inputs", "", &judge::missing(&inputs, &judge::inputs(&output))),
             Figure::none_of("streams: threads that died", "", &errors),
-            Figure::without_goal("streams: inputs that a commit in flight has repeated", "", &repeated),
-            Figure::without_goal(
-                "streams: keys that it has miscounted",
-                "",
-                &judge::miscounted_keys(&output).len().to_string(),
-            ),
+            Figure::none_of("streams: repeated inputs", "", &judge::repeated(&judge::inputs(&output))),
+            Figure::none_of("streams: miscounted keys", "", &judge::miscounted_keys(&output)),
+            Figure::without_goal("streams: inputs", "", &inputs.len().to_string()),
         ])
     }
 }
