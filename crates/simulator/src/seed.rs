@@ -64,7 +64,7 @@ fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
 
 /// A summary, and the faults.
 fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
-    if setup.synchronous == Some(Synchronous::Lean) {
+    if setup.synchronous.is_some_and(|day| day != Synchronous::Rich) {
         return crate::synchronous::play(setup, rng);
     } else if setup.is_lean() {
         return peers::play(setup, rng);

@@ -67,6 +67,8 @@ pub(crate) struct Peers {
 pub(crate) enum Synchronous {
     /// Its own promises are judged.
     Lean,
+    /// The same, with transactions of two producers up to the loss, and a standby that has time for them.
+    Transactions,
     /// It meets all other features and faults, so a standby may take over although it has left.
     Rich,
 }
@@ -88,7 +90,7 @@ impl Setup {
             return Self { synchronous: Some(Synchronous::Rich), ..usual };
         }
         Self {
-            synchronous: Some(Synchronous::Lean),
+            synchronous: Some(if number % 21 == 7 { Synchronous::Transactions } else { Synchronous::Lean }),
             instances: if number % 20 == 1 { 3 } else { 1 },
             chains: vec![&CHAINS[0][..]],
             prefix: "",
@@ -170,7 +172,8 @@ impl Setup {
 
     /// Whether the day is one episode of partitions or of a lost cluster, and nothing else.
     pub(crate) fn is_lean(&self) -> bool {
-        self.peers.is_some_and(|peers| peers.is_lean) || self.synchronous == Some(Synchronous::Lean)
+        self.peers.is_some_and(|peers| peers.is_lean)
+            || self.synchronous.is_some_and(|day| day != Synchronous::Rich)
     }
 
     /// How long the fleet may serve without etcd.
@@ -240,6 +243,9 @@ impl Setup {
         let mode = match (self.is_replicated, self.is_one_log) {
             _ if self.synchronous == Some(Synchronous::Lean) => {
                 "replication: synchronous\n    copy: { synchronous: { timeout: 500ms } }"
+            }
+            _ if self.synchronous == Some(Synchronous::Transactions) => {
+                "replication: synchronous\n    copy: { synchronous: { timeout: 20s } }"
             }
             _ if self.synchronous.is_some() => {
                 "replication: synchronous\n    copy: { synchronous: { timeout: 1s, unclean_failover: true } }"

@@ -75,13 +75,30 @@ fn a_failover_loses_nothing_and_repeats_no_resent_batch() {
 #[test]
 #[ignore = "needs etcd"]
 fn so_it_is_in_a_fleet() {
-    let Some(etcd) = etcd_or_skip("so_it_is_in_a_fleet") else { return };
-    let mut world = configured(2, PATIENT);
+    in_fleet("so_it_is_in_a_fleet", PATIENT, nothing_acknowledged_is_lost);
+}
+
+fn in_fleet(test: &str, keys: &str, play: impl FnOnce(&World)) {
+    let Some(etcd) = etcd_or_skip(test) else { return };
+    let mut world = configured(2, keys);
     (0..3).for_each(|at| {
         world.add_instance(&state(std::slice::from_ref(&etcd), host(at), "on_state_loss: fence"));
     });
     until_protected(&world, true);
-    nothing_acknowledged_is_lost(&world);
+    play(&world);
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn a_fleet_answers_a_forced_switch_with_what_is_lost() {
+    in_fleet("a_fleet_answers_a_forced_switch_with_what_is_lost", "timeout: 1s", |world| {
+        world.stall(SECONDARY, ORDERS);
+        world.client.write(ORDERS, "late");
+
+        let answer = until(|| world.command("switch --to secondary --force"));
+
+        assert!(answer.contains("lost unless"), "{answer}");
+    });
 }
 
 #[test]
@@ -167,6 +184,19 @@ fn unclean_failover_lets_it_take_over() {
     world.fail_over();
 
     world.until_logged("secondary is not in sync");
+}
+
+#[test]
+fn unclean_failover_prefers_a_standby_in_sync() {
+    let world = configured(3, "timeout: 1s, unclean_failover: true").start();
+    world.stall(SECONDARY, ORDERS);
+    world.client.write(ORDERS, "a");
+    until_eq(|| [0, 1].map(|at| protection(&world)["standbys"][at]["in_sync"] == true), &[false, true]);
+
+    world.kill(PRIMARY);
+
+    world.until_active(TERTIARY);
+    assert_eq!(world.client.read(ORDERS), "a");
 }
 
 #[test]

@@ -141,12 +141,12 @@ impl Question {
         match self {
             Self::Command(command, reply) => {
                 let chain = command.chain.split_once('/').map(|(_, name)| name.into());
-                let decision = |Outcome { generation, from, to }| Decision {
+                let decision = |Outcome { generation, from, to, warnings }| Decision {
                     generation,
                     chain,
                     from,
                     to,
-                    warnings: Vec::new(),
+                    warnings,
                     preview: None,
                 };
                 drop(reply.send(of_leader.map(decision).map_err(CommandError::Refused)));

@@ -3,13 +3,14 @@
 use super::{
     brokers::{ACKS_MS, Brokers},
     link::{Fault, Link, Owner},
+    synchronous::Staging,
 };
 use crate::kafka::{CallError, Log};
 use pointsman_core::{
     Now,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
     log::{
-        ClusterId, Places, Span,
+        ClusterId, OPEN, Places, Span,
         copy::{Cursor, Fetched, Packed, Packing},
     },
 };
@@ -29,9 +30,17 @@ const PACKED_INLINE: usize = 128 << 10;
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
 pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, 59];
 
-/// The lanes of a copier, by the cluster that they read and the node ids of their brokers. Partitions that answers wait for have their own.
-#[derive(Default)]
-pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], bool), Entrance>);
+/// The lanes of a copier, by the cluster that they read, the node ids of their brokers, and their kind.
+pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], Kind), Entrance>, Arc<Staging>);
+
+/// No partition waits for one of another kind.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Asynchronous,
+    Synchronous,
+    /// Synchronous, and its topic has had a transaction.
+    Transactional,
+}
 
 type Entrance = mpsc::UnboundedSender<(Log, Copying)>;
 
@@ -62,6 +71,14 @@ impl Copying {
         }
     }
 
+    fn kind(&self, link: &Link, topic: &str) -> Kind {
+        match self.is_synchronous {
+            false => Kind::Asynchronous,
+            true if link.is_transactional(topic) => Kind::Transactional,
+            true => Kind::Synchronous,
+        }
+    }
+
     fn is_overtaken(&self, fetched: &Fetched) -> bool {
         self.rest.real < self.old_end && fetched.has_hole(&(self.rest.real..self.old_end))
     }
@@ -70,7 +87,8 @@ impl Copying {
 struct Lane {
     link: Arc<Link>,
     nodes: [i32; 2],
-    is_synchronous: bool,
+    kind: Kind,
+    staging: Arc<Staging>,
     source: Brokers,
     target: Brokers,
     partitions: BTreeMap<Log, Copying>,
@@ -79,23 +97,31 @@ struct Lane {
     /// The reads of the ends that they were compared with, and when they are checked next.
     idle_compared: i64,
     idle_due: Now,
-    /// The revisions of both topologies at the last check, and when the next one is due in any case.
-    checked: ([u64; 2], Now),
+    /// The revisions of both topologies and of the transactional topics at the last check, and when the next one is due in any case.
+    checked: (([u64; 2], u64), Now),
 }
 
 impl Lanes {
+    pub(super) fn new(staging: Arc<Staging>) -> Self {
+        Self(BTreeMap::new(), staging)
+    }
+
     pub(super) fn add(&mut self, link: &Arc<Link>, log: &Log, copying: Copying) -> Result<(), Fault> {
         let holder = link.side(copying.rest.cluster)?;
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
-        link.edit(log, |of| (of.owner, of.cursor) = (Owner::Lane, Some(copying.cursor)));
+        let (kind, batch_bytes) = (copying.kind(link, &log.0), Some(copying.packing.batch_bytes));
+        link.edit(log, |of| {
+            (of.owner, of.cursor, of.batch_bytes) = (Owner::Lane, Some(copying.cursor), batch_bytes)
+        });
         copying.mark(link, log);
-        let lane = self.0.entry((holder.id, nodes, copying.is_synchronous)).or_insert_with(|| {
+        let lane = self.0.entry((holder.id, nodes, kind)).or_insert_with(|| {
             let (sender, added) = mpsc::unbounded_channel();
             let (source, target) = (Brokers::new(&holder), Brokers::new(&link.target));
             let lane = Lane {
                 link: link.clone(),
                 nodes,
-                is_synchronous: copying.is_synchronous,
+                kind,
+                staging: self.1.clone(),
                 source,
                 target,
                 partitions: BTreeMap::new(),
@@ -123,6 +149,7 @@ impl Lane {
             self.partitions.extend(std::iter::from_fn(|| added.try_recv().ok()));
             self.sort_out_idle();
             if let Err(fault) = self.copy().await {
+                self.staging.end_waiver();
                 std::mem::take(&mut self.partitions)
                     .keys()
                     .for_each(|log| self.link.give_back(log, Err(fault.clone())));
@@ -131,12 +158,16 @@ impl Lane {
     }
 
     async fn copy(&mut self) -> Result<(), Fault> {
-        let fetched = self.fetch().await?;
+        let (begun, fetched) = (self.link.now(), self.fetch().await?);
         let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
         if !self.is_awaited() {
             self.link.pace(bytes).await;
         }
+        self.note_transactions(&fetched);
         self.check();
+        if self.kind == Kind::Transactional && !self.stage(&fetched, begun).await {
+            return Ok(());
+        }
         self.note_batches(&fetched)?;
         let mut waiting = self.pack(fetched, bytes).await?;
         while waiting.values().any(|of| !of.batches.is_empty()) {
@@ -153,14 +184,39 @@ impl Lane {
         Ok(())
     }
 
+    fn is_synchronous(&self) -> bool {
+        self.kind != Kind::Asynchronous
+    }
+
+    /// The next check then gives their topics to another lane.
+    fn note_transactions(&self, fetched: &[(Log, Fetched)]) {
+        if let Some((of, _)) = self.link.synchronous.as_ref().filter(|_| self.kind == Kind::Synchronous) {
+            fetched
+                .iter()
+                .filter(|(_, fetched)| fetched.has_transaction())
+                .for_each(|((topic, _), _)| of.transactional.add(topic));
+        }
+    }
+
+    /// Returns whether the transactions of a fetch may be copied.
+    async fn stage(&mut self, fetched: &[(Log, Fetched)], begun: Now) -> bool {
+        let open =
+            fetched.iter().filter(|(log, _)| self.partitions.get(log).is_some_and(|of| of.rest.end == OPEN));
+        let ends =
+            BTreeMap::from_iter(open.filter_map(|(log, of)| Some((log.clone(), of.end_of_commits()?))));
+        let is_admitted = !self.is_awaited() || self.staging.admits(&self.link, &ends, begun).await;
+        self.check();
+        is_admitted
+    }
+
     /// No rate holds back what answers wait for.
     fn is_awaited(&self) -> bool {
-        self.is_synchronous && self.link.is_awaited()
+        self.is_synchronous() && self.link.is_awaited()
     }
 
     /// Their producers may resend them after a failover.
     fn note_batches(&self, fetched: &[(Log, Fetched)]) -> Result<(), Fault> {
-        let Some((of, _)) = self.link.synchronous.as_ref().filter(|_| self.is_synchronous) else {
+        let Some((of, _)) = self.link.synchronous.as_ref().filter(|_| self.is_synchronous()) else {
             return Ok(());
         };
         let is_noted = fetched.iter().all(|(log, fetched)| {
@@ -203,7 +259,7 @@ impl Lane {
     fn sort_out_idle(&mut self) {
         let (idle, compared) = (&mut self.idle, &mut self.idle_compared);
         let (ends, now) = (&self.source.side.cluster.ends, self.link.now());
-        if self.is_synchronous || idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
+        if self.kind != Kind::Asynchronous || idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
             self.partitions.append(idle);
         } else if std::mem::replace(compared, ends.reads()) != *compared {
             let ends = ends.all();
@@ -238,7 +294,8 @@ impl Lane {
     /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.
     fn check(&mut self) {
         let (link, holder) = (&self.link, &self.source.side);
-        let revisions = [holder, &link.target].map(|of| of.cluster.topology.load().revision);
+        let transactional = link.synchronous.as_ref().map_or(0, |(of, _)| of.transactional.revision());
+        let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), transactional);
         if revisions == self.checked.0 && link.now() < self.checked.1 && holder.id == link.source.id {
             return;
         }
@@ -252,6 +309,7 @@ impl Lane {
             // A poll may be older than the last write.
             let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
             let stays = is_same
+                && of.kind(link, topic) == self.kind
                 && (view.wants)(topic)
                 && link.partitions().get(log).is_some_and(|known| {
                     link.owns(&view, log, known) && !known.has_lagged(of.longest_lag, link.now())
@@ -292,7 +350,7 @@ impl Lane {
                 self.partitions.get(&log).map(|of| (log, fetched, of.packing, of.rest))
             })
             .collect();
-        let keeps_batches = self.is_synchronous;
+        let keeps_batches = self.is_synchronous();
         let pack = move || {
             Vec::from_iter(work.into_iter().map(|(log, fetched, packing, rest)| {
                 (log, packing.pack_keeping(&fetched, rest.real..rest.end, keeps_batches))

@@ -191,6 +191,8 @@ pub(super) struct Partition {
     pub(super) is_overtaken: bool,
     /// Until when the leader works on it in the place of another instance.
     pub(super) taken_until: Now,
+    /// The largest batch that its topic takes, once a lane has had it.
+    pub(super) batch_bytes: Option<usize>,
 }
 
 /// The task that works on a partition.
@@ -292,6 +294,11 @@ impl Link {
         self.synchronous.as_ref().is_some_and(|(of, _)| of.covers(topic))
     }
 
+    /// Whether such a topic has had a transaction.
+    pub(super) fn is_transactional(&self, topic: &str) -> bool {
+        self.synchronous.as_ref().is_some_and(|(of, _)| of.transactional.has(topic) && of.covers(topic))
+    }
+
     /// Whether answers wait for the standby.
     pub(super) fn is_awaited(&self) -> bool {
         self.around.view.borrow().synchronous.as_ref().is_some_and(|of| of.awaited.contains(&self.target.id))
@@ -359,9 +366,12 @@ impl Link {
         let is_steady = || {
             places().is_some_and(|of| of.open().is_some() && of.diverged.is_none()) && (view.wants)(&log.0)
         };
+        // One process has to have all of a transaction.
+        let is_own =
+            if self.is_transactional(&log.0) { view.share.has_commits() } else { view.share.has(log) };
         match view.share.leads {
-            true => view.share.has(log) || self.now() < of.taken_until || !is_steady(),
-            false => view.share.has(log) && is_steady(),
+            true => is_own || self.now() < of.taken_until || !is_steady(),
+            false => is_own && is_steady(),
         }
     }
 

@@ -34,11 +34,12 @@ use crate::kafka::Log;
 use link::Link;
 use pointsman_core::{cluster::Cluster, cluster::LogOffsets, limits::ENDS_WAIT, log::ClusterId};
 use std::{sync::Arc, time::Duration};
+use synchronous::Staging;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 /// The tasks that keep one standby up to date. They end when this is dropped.
-pub(crate) struct Copier(Arc<Link>);
+pub(crate) struct Copier(Arc<Link>, Arc<Staging>);
 
 /// Where the logs of a standby end after its copy.
 #[derive(Default)]
@@ -51,14 +52,14 @@ pub(crate) struct CopiedEnds {
 impl Copier {
     pub(crate) fn start(source: Side, target: Side, around: Around) -> Self {
         let link = Arc::new(Link::new(source, target, around));
-        let tasks = &link.around.tasks;
-        tasks.spawn(Box::pin(survey::run(link.clone())));
+        let (tasks, staging) = (&link.around.tasks, Arc::new(Staging::new(&link.source)));
+        tasks.spawn(Box::pin(survey::run(link.clone(), lane::Lanes::new(staging.clone()))));
         tasks.spawn(Box::pin(late::run(link.clone())));
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
         synchronous::start(&link);
-        Self(link)
+        Self(link, staging)
     }
 
     /// The active cluster and the standby.
@@ -90,13 +91,13 @@ impl Copier {
     pub(crate) fn end(self) -> TaskTracker {
         let (link, writes) = (self.0.clone(), self.0.writes.clone());
         writes.close();
-        link.around.tasks.spawn(async move { _ = self.await_writes().await });
+        link.around.tasks.spawn(async move { _ = self.await_writes(ENDS_WAIT).await });
         writes
     }
 
     /// Returns whether all were answered.
-    async fn await_writes(&self) -> bool {
-        let is_answered = timeout(ENDS_WAIT, self.0.writes.wait()).await.is_ok();
+    async fn await_writes(&self, patience: Duration) -> bool {
+        let is_answered = timeout(patience, self.0.writes.wait()).await.is_ok();
         if !is_answered {
             tracing::warn!(
                 cluster = &*self.0.target.cluster.name,
@@ -141,19 +142,31 @@ impl Copier {
     pub(crate) fn close(self) -> impl Future<Output = CopiedEnds> + Send + use<> {
         self.0.writes.close();
         async move {
-            let Self(link) = &self;
-            let is_answered = self.await_writes().await;
-            let mut ends = timeout(ENDS_WAIT, link.target.asker.present_ends()).await.unwrap_or_default();
-            if link.is_awaited() {
-                let _ = timeout(ENDS_WAIT, synchronous::complete_ends(link, &mut ends)).await;
+            let Self(link, staging) = &self;
+            // A standby that answers wait for gets as much time as for any answer.
+            let awaited = link.view().synchronous.filter(|_| link.is_awaited());
+            let patience = awaited.map(|of| of.copy.synchronous.timeout.max(ENDS_WAIT));
+            let mut is_answered = self.await_writes(patience.unwrap_or(ENDS_WAIT)).await;
+            if let Some(patience) = patience.filter(|_| is_answered) {
+                is_answered = synchronous::complete_transactions(link, staging, patience).await;
             }
-            let settled = Some(if is_answered { ends.clone() } else { LogOffsets::default() });
-            for ((topic, index), partition) in link.partitions().iter() {
+            let mut ends = timeout(ENDS_WAIT, link.target.asker.present_ends()).await.unwrap_or_default();
+            if let Some(patience) = patience {
+                let _ = timeout(patience, synchronous::complete_ends(link, &mut ends)).await;
+            }
+            let mut settled = if is_answered { ends.clone() } else { LogOffsets::default() };
+            for (log @ (topic, index), partition) in link.partitions().iter() {
                 if let (None, Some(cursor)) = (ends.get(topic, *index), partition.cursor) {
                     ends.set(topic, *index, cursor.offset);
                 }
+                // Without a jump, copies behind this end keep their numbers.
+                let has_no_fillers =
+                    patience.is_some() && link.covers(topic) && !link.is_transactional(topic);
+                if let Some(end) = link.end_of_copy(log, Some(partition)).filter(|_| has_no_fillers) {
+                    settled.set(topic, *index, ends.get(topic, *index).unwrap_or(end));
+                }
             }
-            CopiedEnds { known: ends, settled }
+            CopiedEnds { known: ends, settled: Some(settled) }
         }
     }
 }

@@ -79,13 +79,13 @@ enum Next {
     Copy(Cursor, Span, i64),
 }
 
-pub(super) async fn run(link: Arc<Link>) {
+pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
     let (source, target) = (Brokers::new(&link.source), Brokers::new(&link.target));
     let mut survey = Survey {
         source,
         target,
         topics: Topics::new(&link.source, &link.target),
-        lanes: Lanes::default(),
+        lanes,
         configured: BTreeMap::new(),
         begun: Now::ZERO,
         settings_at: Now::ZERO,

@@ -11,7 +11,10 @@ use crate::{
     failover::{Command, Refusal},
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// What an instance reports to the others.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -57,6 +60,9 @@ pub struct Report {
     /// The scope of `replication: synchronous` on each chain that has it; `None`: its release cannot read a state with that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub synchronous: Option<BTreeMap<Arc<str>, u32>>,
+    /// The hashes of the synchronous topics that have had a transaction. The leader copies those.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub transactional: BTreeSet<u32>,
     /// The highest roll call that it has begun or read; `None`: its release answers none.
     pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.
@@ -161,6 +167,9 @@ pub struct Outcome {
     pub from: Option<Arc<str>>,
     /// The next active cluster; `None`: it does not change.
     pub to: Option<Arc<str>>,
+    /// What a forced switch loses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl Report {

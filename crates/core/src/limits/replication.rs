@@ -42,3 +42,9 @@ pub const SYNC_PRODUCERS: usize = 50_000;
 pub const SYNC_SHARED_PRODUCERS: usize = 2_000;
 /// Time between two replays of a Produce without idempotence, as the back-off of most clients.
 pub const SYNC_REPLAY: Duration = Duration::from_millis(100);
+/// Bytes of transactions that are staged for one standby. As many are read while the former ones are still held.
+pub const SYNC_STAGED_BYTES: usize = 64 << 20;
+/// Staging may take half of `copy.synchronous.timeout`, and at least this: it needs about 8 requests to each broker.
+pub const SYNC_STAGING: Duration = Duration::from_secs(1);
+/// Different hashes of topics with transactions. All of them take 4 KB in the report of an instance.
+pub const SYNC_TOPIC_HASHES: u32 = 1_024;

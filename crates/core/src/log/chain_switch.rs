@@ -42,8 +42,10 @@ pub struct ChainSwitch {
     pub maybe_tables: BTreeSet<Arc<str>>,
     /// Where the logs of `to` end, if that was [read for this switch](Self::take_table_ends).
     pub table_ends: Option<LogOffsets>,
-    /// The ends on `to` that were read while no copy was in flight; `None`: there was no copier.
+    /// The ends on `to` that were read while this instance had no filler in flight; `None`: there was no copier.
     pub settled: Option<LogOffsets>,
+    /// Other instances may still have copies in flight. For a standby in sync those have no fillers, because the leader copies transactions.
+    pub has_overdue_copies: bool,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }

@@ -74,7 +74,8 @@ impl ChainSwitch {
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
         if is_in_sync && (is_new || settled.is_some()) {
             first = shared.max(log.open().first);
-        } else if settled.is_none() && target.open().is_some() && first > shared {
+        } else if (settled.is_none() || self.has_overdue_copies) && target.open().is_some() && first > shared
+        {
             first = (first / ROOM + 1).saturating_mul(ROOM).saturating_add(SCREENED);
         }
         if is_scattered {

@@ -45,6 +45,8 @@ pub(super) struct Client {
     name: String,
     /// The last offset whose commit was acknowledged.
     committed: Option<i64>,
+    /// The highest offset that it has tried to commit in a transaction.
+    tried: i64,
 }
 
 impl Role {
@@ -56,6 +58,9 @@ impl Role {
         (Self::Transactional, 20),
         (Self::Creator, 10),
     ];
+    /// The same for a day of transactions.
+    pub(super) const TRANSACTING: [(Self, usize); 3] =
+        [(Self::Idempotent, 100), (Self::Transactional, 100), (Self::Transactional, 50)];
 }
 
 impl Client {
@@ -68,12 +73,13 @@ impl Client {
             backoff: BACKOFF,
             name: "judge".into(),
             committed: None,
+            tried: 0,
         }
     }
 
     /// Acts at these times, and once more, which is after the loss.
-    pub(super) async fn play(mut self, role: Role, round: usize, times: [Duration; STEPS]) {
-        self.name = format!("{role:?}{round}");
+    pub(super) async fn play(mut self, role: Role, number: usize, times: [Duration; STEPS]) {
+        self.name = format!("{role:?}{number}");
         let producer = if role == Role::Idempotent {
             self.producer(None).await.unwrap_or(Stamp::NONE)
         } else {
@@ -191,7 +197,13 @@ impl Client {
             self.call((ApiKey::TXN_OFFSET_COMMIT, 2), &self.commit(own.clone(), next)).await.is_ok()
                 && self.rng.chance(80);
         self.history.told().uncommitted.retain(|known| !commits || *known != value);
-        self.call((ApiKey::END_TXN, 3), &own.with("Committed", commits)).await?;
+        let ended = self.call((ApiKey::END_TXN, 3), &own.with("Committed", commits)).await;
+        if ended.is_err() && next > self.tried {
+            let has_offset = self.fetch_commit().await == Some(next);
+            self.history.told().in_doubt.push((value, has_offset));
+        }
+        self.tried = self.tried.max(next);
+        ended?;
         if commits {
             self.note_written(OUTPUT, &written, number);
             self.committed = Some(next);
@@ -211,11 +223,15 @@ impl Client {
         }
     }
 
-    async fn check_commit(&mut self) {
-        let Some(committed) = self.committed else { return };
+    async fn fetch_commit(&mut self) -> Option<i64> {
         let request = Struct::new().with("GroupId", &*self.name).with("Topics", Value::Null);
         let answer = self.call((ApiKey::OFFSET_FETCH, 5), &request).await.unwrap_or_default();
-        let found = entries(&answer, ["Topics", "Partitions"]).map(|of| of.int("CommittedOffset")).next();
+        entries(&answer, ["Topics", "Partitions"]).map(|of| of.int("CommittedOffset")).next()
+    }
+
+    async fn check_commit(&mut self) {
+        let Some(committed) = self.committed else { return };
+        let found = self.fetch_commit().await;
         if found < Some(committed) {
             self.fail(&format!("the acknowledged commit {committed} has gone back to {found:?}"));
         }

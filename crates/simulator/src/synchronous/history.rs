@@ -1,6 +1,6 @@
 //! What clients were told, and its comparison with the logs at the end.
 
-use super::LOG;
+use super::{LOG, OUTPUT};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -19,6 +19,8 @@ pub(super) struct Told {
     pub(super) records: Vec<(&'static str, Place, String)>,
     /// The values of transactions whose commit was not asked for.
     pub(super) uncommitted: BTreeSet<String>,
+    /// The values of transactions whose end has failed, and whether their group had their offset afterwards.
+    pub(super) in_doubt: Vec<(String, bool)>,
     /// Topics whose creation was acknowledged.
     pub(super) topics: Vec<String>,
     /// What clients have noticed themselves.
@@ -32,6 +34,7 @@ impl History {
 
     pub(super) fn judge(&self, found: &BTreeMap<Place, String>, has_crashed: bool) -> Vec<String> {
         let told = self.told();
+        let parts = |value: &String| found.values().filter(|known| *known == value).count();
         let lost = told.records.iter().filter(|(_, place, value)| found.get(place) != Some(value));
         let mut faults = Vec::from_iter(
             lost.map(|(how, place, value)| format!("the {how} record {value} is not at {place:?}")),
@@ -42,6 +45,7 @@ impl History {
             let (is_first, number) = (seen.insert((topic, index, value)), number.parse::<i32>().ok());
             let checks = [
                 ("is no client's record", number.is_none()),
+                ("is half a transaction", topic == OUTPUT && parts(value) < 2 && !has_crashed),
                 ("was not committed", told.uncommitted.contains(value)),
                 (
                     "is a duplicate",
@@ -51,10 +55,7 @@ impl History {
                         && !writer.starts_with("Creator"),
                 ),
                 ("is out of order", is_first && last.insert((topic, index, writer), number) > Some(number)),
-                (
-                    "follows a jump",
-                    topic == LOG && next.insert(index, offset + 1).unwrap_or(0) != *offset && !has_crashed,
-                ),
+                ("follows a jump", topic == LOG && next.insert(index, offset + 1).unwrap_or(0) != *offset),
             ];
             faults.extend(
                 checks
@@ -62,6 +63,15 @@ impl History {
                     .filter(|(_, is_so)| *is_so)
                     .map(|(what, _)| format!("{value} at {place:?} {what}")),
             );
+        }
+        for (value, has_offset) in &told.in_doubt {
+            match (has_offset, parts(value)) {
+                (true, 0 | 1) => faults.push(format!("{value} has its offset without its records")),
+                (false, 1..) if !has_crashed => {
+                    faults.push(format!("{value} has records without its offset"))
+                }
+                _ => {}
+            }
         }
         [faults, told.faults.clone()].concat()
     }

@@ -6,7 +6,7 @@ mod history;
 use crate::{
     log,
     plan::Fault,
-    setup::Setup,
+    setup::{Setup, Synchronous},
     stage::{PATIENCE, Stage},
     sys,
 };
@@ -41,7 +41,7 @@ struct Day {
     history: History,
     /// The active cluster and the standby.
     clusters: [&'static str; 2],
-    /// Pointsman has lost its memory, so duplicates and a jump of the offsets are allowed.
+    /// Pointsman has lost its memory, so duplicates and partial transactions are allowed.
     has_crashed: bool,
     failovers: usize,
 }
@@ -87,6 +87,7 @@ impl Day {
         self.wait("the standby is not in sync", |chain| {
             chain["one_log"]["synchronous"]["protected"] == true
         })?;
+        let transacts = self.stage.setup.synchronous == Some(Synchronous::Transactions);
         let (rng, latency) = (&mut self.stage.rng, self.stage.setup.latency);
         let all = [
             StandbyHangs,
@@ -103,17 +104,23 @@ impl Day {
         // A long time lets the standby leave.
         let time = latency * 40
             + if trouble != Trouble::None && rng.chance(50) { rng.ms(0, 1_200) } else { Duration::ZERO };
+        // A fleet first hands the topic over to its leader.
+        let is_fleet = self.stage.setup.instances > 1;
+        let (time, last) = match transacts {
+            true => (time + latency * 120 + Duration::from_secs(is_fleet.into()), latency * 100),
+            false => (time, latency * 12),
+        };
         let (ends_early, hangs, crashes) = (rng.chance(40), rng.chance(10), rng.chance(5));
         log::note(&format!(
             "{trouble:?} for {time:?}, ends early: {ends_early}; the cluster hangs: {hangs}, with a crash: {crashes}"
         ));
         let mut tasks = Vec::new();
-        for (role, percent) in Role::ALL {
+        for (role, percent) in if transacts { Role::TRANSACTING.to_vec() } else { Role::ALL.to_vec() } {
             if self.stage.rng.chance(percent) {
                 // The last step is in flight at the loss, or has just ended.
-                let mut times = [time, time, latency * 12].map(|span| sys::now() + time - self.part_of(span));
+                let mut times = [time, time, last].map(|span| sys::now() + time - self.part_of(span));
                 times.sort_unstable();
-                let client = self.client().play(role, round, times);
+                let client = self.client().play(role, round * Role::ALL.len() + tasks.len(), times);
                 tasks.push((role, self.stage.machine.spawn(PROCESS, client)));
             }
         }

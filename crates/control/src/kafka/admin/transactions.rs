@@ -12,6 +12,13 @@ use std::{collections::BTreeMap, sync::Arc};
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
 
+/// The producers that have written to a partition in a transaction, as far as its leader remembers.
+pub(crate) struct Writers {
+    pub(crate) ids: Vec<i64>,
+    /// The offset at which the first open transaction begins.
+    pub(crate) first_open: Option<i64>,
+}
+
 impl Admin<'_> {
     /// Whether coordinators can be asked for their transactions (Kafka 3.0).
     pub(crate) fn lists_transactions(&self) -> bool {
@@ -36,11 +43,11 @@ impl Admin<'_> {
             .collect())
     }
 
-    /// The logs that are known to have an open transaction, each with the offset of the first one and the ids of all its producers.
-    pub(crate) async fn open_transactions(
+    /// For those of these logs that have any.
+    pub(crate) async fn transactional_writers(
         &mut self,
         logs: &[Log],
-    ) -> Result<BTreeMap<Log, (i64, Vec<i64>)>, CallError> {
+    ) -> Result<BTreeMap<Log, Writers>, CallError> {
         if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
             return Ok(BTreeMap::new());
         }
@@ -49,14 +56,19 @@ impl Admin<'_> {
             Struct::new().with("Name", &*of[0].0).with("PartitionIndexes", indexes)
         });
         let request = Struct::new().with("Topics", Vec::from_iter(topics));
-        let found = TOPICS.read(&self.send(ApiKey::DESCRIBE_PRODUCERS, 0..=0, request).await?, |partition| {
-            let all = |field: &'static str| partition.structs("ActiveProducers").map(move |of| of.int(field));
-            Some((
-                all("CurrentTxnStartOffset").filter(|offset| *offset >= 0).min()?,
-                all("ProducerId").collect(),
-            ))
-        });
-        Ok(found.into_iter().filter_map(|(log, open)| Some((log, open?))).collect())
+        let mut found =
+            TOPICS.read(&self.call(ApiKey::DESCRIBE_PRODUCERS, 0..=0, request).await?, |partition| {
+                let open = |of: &Struct| Some(of.int("CurrentTxnStartOffset")).filter(|offset| *offset >= 0);
+                let writers = partition
+                    .structs("ActiveProducers")
+                    .filter(|of| open(of).is_some() || of.int("CoordinatorEpoch") >= 0);
+                Writers {
+                    ids: writers.map(|of| of.int("ProducerId")).collect(),
+                    first_open: partition.structs("ActiveProducers").filter_map(open).min(),
+                }
+            });
+        found.retain(|_, of| !of.ids.is_empty());
+        Ok(found)
     }
 
     /// The transactional ids whose transactions are incomplete, each with its topics.

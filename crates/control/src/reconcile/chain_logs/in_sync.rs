@@ -5,7 +5,7 @@ use pointsman_core::{
     config::CopyConfig,
     log::{
         ClusterId,
-        synchronous::{InSync, Marks, RecentBatches, Synchronous, Waits},
+        synchronous::{InSync, Marks, RecentBatches, Synchronous, TransactionalTopics, Waits},
     },
 };
 use std::{
@@ -35,6 +35,7 @@ pub(crate) struct SyncSet {
     pub(crate) loss: Option<String>,
     pub(crate) recent: Arc<RecentBatches>,
     pub(crate) waits: Arc<Waits>,
+    pub(crate) transactional: Arc<TransactionalTopics>,
     marks: Mutex<TermMarks>,
 }
 
@@ -99,6 +100,7 @@ impl SyncSet {
             awaited,
             recent: self.recent.clone(),
             waits: self.waits.clone(),
+            transactional: self.transactional.clone(),
         })
     }
 }

@@ -97,7 +97,9 @@ impl Reconciler {
         };
         let id = ChainId::further(chain.id.virtual_cluster(), &chain.name);
         match self.command(&id, Order { reason, caller, ..command.into() }) {
-            Ok(Decision { generation, from, to, .. }) => Ok(Outcome { generation, from, to }),
+            Ok(Decision { generation, from, to, warnings, .. }) => {
+                Ok(Outcome { generation, from, to, warnings })
+            }
             Err(CommandError::Refused(refusal)) => Err(refusal),
             Err(_) => Err(unknown),
         }

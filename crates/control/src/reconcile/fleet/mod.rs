@@ -425,6 +425,7 @@ impl Reconciler {
                     .filter_map(|of| of.synchronous_scope().map(|scope| (of.id.name().into(), scope)))
                     .collect(),
             ),
+            transactional: self.transactional_topics(),
             roll_call: Some(fleet.relay.roll_call()),
             migrations: fleet.migrations.notice.clone(),
         };

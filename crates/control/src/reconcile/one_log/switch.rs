@@ -115,7 +115,7 @@ impl Reconciler {
                 None => copied.await,
             };
             switch.take_copied_ends(&before, &copied.known);
-            switch.settled = if has_overdue_copies { Some(Default::default()) } else { copied.settled };
+            (switch.settled, switch.has_overdue_copies) = (copied.settled, has_overdue_copies);
             report_passed_over(&switch, &before, &mut topics);
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {

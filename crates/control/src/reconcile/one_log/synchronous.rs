@@ -17,7 +17,7 @@ use pointsman_core::{
     },
     observe::replication::{NOT_COVERED, Protection, SyncStandby},
 };
-use std::{mem::take, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
 
 const DISAGREEMENT: &str = "the instances differ in their release, or in replication, copy or chain";
 const NO_QUORUM: &str = "it has no quorum";
@@ -58,7 +58,18 @@ impl Chain {
             return self.machine.set_out_of_sync(self.clusters[1..].to_vec());
         }
         let is_allowed = self.copy.synchronous.unclean_failover || !Rule::Eligibility.holds();
-        self.machine.set_out_of_sync(if is_allowed { Vec::new() } else { self.out_of_sync() });
+        self.machine.set_out_of_sync(if is_allowed && !self.has_clean_target() {
+            Vec::new()
+        } else {
+            self.out_of_sync()
+        });
+    }
+
+    /// An unclean failover is the last resort.
+    fn has_clean_target(&self) -> bool {
+        self.clusters
+            .iter()
+            .any(|name| self.in_sync_since(name).is_some() && self.machine.standing(name) != Standing::Lost)
     }
 
     /// What a failover to this cluster leaves behind, or why there is none; `None`: nothing.
@@ -165,9 +176,21 @@ impl Reconciler {
         }
     }
 
+    /// For the report of this instance.
+    pub(in super::super) fn transactional_topics(&self) -> BTreeSet<u32> {
+        self.chains
+            .iter()
+            .flat_map(|chain| &chain.one_log)
+            .flat_map(|logs| logs.sync.transactional.hashes())
+            .collect()
+    }
+
     /// In each round: lets standbys leave, and carries out what has been stored.
     pub(super) fn check_in_sync(&mut self, at: usize) {
         self.chains[at].note_out_of_sync();
+        if let Some(logs) = &self.chains[at].one_log {
+            self.others().for_each(|(_, report)| logs.sync.transactional.learn(&report.transactional));
+        }
         let Some(logs) = &mut self.chains[at].one_log else { return };
         let has_left =
             logs.sync.leaving.extract_if(.., |(generation, _)| *generation <= self.stored).count() > 0;

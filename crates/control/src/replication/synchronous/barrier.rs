@@ -4,6 +4,7 @@
 
 use super::{
     Standby,
+    markers::{await_markers, last_commit},
     offsets::{ByGroup, Coordinators},
 };
 use crate::{
@@ -14,8 +15,7 @@ use crate::{
     replication::{brokers::Brokers, link::Fault},
 };
 use pointsman_core::log::synchronous::{Job, Need};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::time::sleep;
+use std::sync::Arc;
 
 /// What the active cluster has had at one time.
 pub(super) struct Barrier {
@@ -26,7 +26,7 @@ pub(super) struct Barrier {
 
 struct End {
     need: Need,
-    /// The number at which its first open transaction begins, and all its producers.
+    /// With an open transaction: the number before which all committed ones lie, and its transactional producers.
     open: Option<(i64, Vec<i64>)>,
 }
 
@@ -39,9 +39,7 @@ impl Barrier {
         is_joining: bool,
     ) -> Result<Self, Fault> {
         let is_complete = await_markers(&mut source.brokers, committers).await?;
-        let groups = source.list().await?;
-        let mut offsets = source.read(&groups, !is_complete).await?;
-        offsets.values_mut().for_each(|commits| commits.retain(|(topic, _), _| standby.link.covers(topic)));
+        let offsets = standby.read_offsets(source, !is_complete).await?;
         if is_joining || standby.link.around.journal.is_some() {
             // Only another instance may know a new topic, or none if its creation has not waited.
             let (side, mut admin) = source.brokers.controller().await?;
@@ -54,51 +52,26 @@ impl Barrier {
                 return Err(side.transient(&format!("topic {} is new", topic.name)));
             }
         }
-        let (mut led, mut ends) = (BTreeMap::<i32, Vec<Log>>::new(), Vec::new());
-        for log in standby.partitions() {
-            led.entry(standby.link.source.leader(&log)?).or_default().push(log);
-        }
-        for (node, logs) in led {
+        let mut ends = Vec::new();
+        for (node, logs) in standby.partitions_by_leader()? {
             ends.append(&mut read_ends(standby, &mut source.brokers, node, &logs).await?);
         }
         Ok(Self { offsets: offsets.into(), ends })
     }
 
-    /// A commit waits for an open transaction only in a partition that its own producer writes to.
+    /// A commit waits for an open transaction only in a partition that its own producer writes to, or where another commit lies behind it.
     pub(super) fn needs(&self, job: &Job) -> Vec<Need> {
         let need = |End { need, open }: &End| match (job, open) {
             (Job::Transaction(id), Some((_, producers))) if producers.contains(id) => need.clone(),
             (Job::Everything, _) | (Job::Transaction(_), None) => need.clone(),
             _ => Need {
                 number: open.as_ref().map_or(need.number, |open| open.0.min(need.number)),
-                is_write: false,
+                is_write: matches!(job, Job::Transaction(_)),
                 ..need.clone()
             },
         };
         self.ends.iter().map(need).collect()
     }
-}
-
-/// A coordinator answers a commit before it writes the markers. Returns false if none says when that is done.
-async fn await_markers(brokers: &mut Brokers, committers: &[i64]) -> Result<bool, Fault> {
-    let mut unknown = committers.to_vec();
-    for node in brokers.side.nodes() {
-        let mut pause = Duration::from_millis(1);
-        while !unknown.is_empty() {
-            let (side, mut admin) = brokers.admin(node).await?;
-            if !admin.lists_transactions() {
-                return Ok(false);
-            }
-            let listed = side.ask(admin.committing(&unknown)).await?;
-            unknown.retain(|id| listed.get(id) != Some(&false));
-            if !unknown.iter().any(|id| listed.contains_key(id)) {
-                break;
-            }
-            sleep(pause).await;
-            pause += pause / 2;
-        }
-    }
-    Ok(unknown.is_empty())
 }
 
 async fn read_ends(
@@ -119,11 +92,15 @@ async fn read_ends(
     });
     let needs = Vec::from_iter(needs.filter(|need| marks.copied(&need.of) < need.number));
     let behind = Vec::from_iter(needs.iter().map(|need| need.of.0.clone()));
-    let mut open = side.ask(admin.open_transactions(&behind)).await?;
-    let end = |need: Need| {
-        let open =
-            open.remove(&need.of.0).map(|(first, ids)| (link.log(&need.of.0).open().number(first), ids));
-        End { need, open }
-    };
-    Ok(needs.into_iter().map(end).collect())
+    let (mut writers, mut ends) = (side.ask(admin.transactional_writers(&behind)).await?, Vec::new());
+    for need in needs {
+        let (log, span) = (&need.of.0, *link.log(&need.of.0).open());
+        let mut open = writers.remove(log).and_then(|of| Some((of.first_open?, of.ids)));
+        // The barrier may have the offsets of that commit.
+        if let Some((first, _)) = open.as_mut().filter(|(_, ids)| ids.len() > 1) {
+            *first = last_commit(brokers, log, *first..span.offset(need.number)).await?.unwrap_or(*first);
+        }
+        ends.push(End { need, open: open.map(|(offset, ids)| (span.number(offset), ids)) });
+    }
+    Ok(ends)
 }

@@ -3,7 +3,7 @@
 use super::{
     Standby,
     barrier::Barrier,
-    offsets::{ByGroup, Call, Coordinators},
+    offsets::{ByGroup, Call, Coordinators, position},
     until, words,
 };
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
         admin::groups::{Commit, Commits},
     },
     replication::{
-        commits::{copied_commit, entry},
+        commits::copied_commit,
         link::{Fault, Side, Vote},
     },
 };
@@ -149,7 +149,7 @@ impl Runner {
                 Job::Commit(group, logs) => {
                     due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)));
                 }
-                Job::Transaction(_) => {}
+                Job::Transaction(_) | Job::Offsets => {}
                 // Entries may have expired or been lost there.
                 Job::Stable | Job::Everything => self.written = Arc::default(),
             }
@@ -240,11 +240,9 @@ impl Runner {
                 true,
             ));
         }
-        let number = |side: &Side, commit: &Commit| {
-            Some(log.last_stamp(&[(side.id, entry(commit.clone())?.0)])?.at.number)
-        };
         if wanted != present
-            && found.and_then(|found| number(&link.target, found)) >= number(&link.source, wanted)
+            && found.and_then(|found| position(&log, &link.target, found))
+                >= position(&log, &link.source, wanted)
         {
             return Ok(None);
         }

@@ -6,21 +6,30 @@
 //! | --- | --- |
 //! | `watch.rs` | raises the marks of partitions that another instance copies |
 //! | `errands.rs` | copies offsets for commits. `barrier.rs` finds what a transaction needs, and `offsets.rs` asks the coordinators |
+//! | `staging.rs` | reads whole transactions before a lane copies them, and `completion.rs` writes their rest at a failover |
 //! | `membership.rs` | asks the reconcile loop to take the standby in, or to go on without it |
 
 mod barrier;
+mod completion;
 mod errands;
+mod markers;
 mod membership;
 mod offsets;
+mod staging;
 mod watch;
 
+pub(super) use completion::complete_transactions;
+pub(super) use staging::Staging;
+
 use super::link::{Fault, Link, Request, Vote};
-use crate::kafka::Log;
+use crate::kafka::{Log, admin::groups::Commits};
+use offsets::{ByGroup, Coordinators};
 use pointsman_core::{
     cluster::LogOffsets,
     log::synchronous::{Marks, PartitionId, Synchronous},
 };
 use std::{
+    collections::BTreeMap,
     future::poll_fn,
     sync::Arc,
     task::{Poll, Waker},
@@ -40,8 +49,7 @@ struct Standby {
 }
 
 pub(super) fn start(link: &Arc<Link>) {
-    let Some((first, marks)) = link.synchronous.clone() else { return };
-    let (standby, tasks) = (Standby { link: link.clone(), marks, first }, &link.around.tasks);
+    let (Some(standby), tasks) = (Standby::of(link), &link.around.tasks) else { return };
     tasks.spawn(Box::pin(watch::run(standby.clone())));
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Commits)));
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Barriers)));
@@ -49,7 +57,7 @@ pub(super) fn start(link: &Arc<Link>) {
     tasks.spawn(Box::pin(membership::time_waits(standby)));
 }
 
-/// Polls the standby until it has reported the end of each covered copy. Offsets would jump where one is missing.
+/// Polls the standby until it has reported the end of each covered copy. A resent batch is recognised only before that end.
 pub(super) async fn complete_ends(link: &Link, ends: &mut LogOffsets) {
     let mut missing = Vec::from_iter(link.partitions().keys().cloned());
     missing.retain(|log| {
@@ -66,6 +74,10 @@ pub(super) async fn complete_ends(link: &Link, ends: &mut LogOffsets) {
 }
 
 impl Standby {
+    fn of(link: &Arc<Link>) -> Option<Self> {
+        link.synchronous.clone().map(|(first, marks)| Self { link: link.clone(), marks, first })
+    }
+
     fn present(&self) -> Arc<Synchronous> {
         self.link.around.view.borrow().synchronous.as_ref().unwrap_or(&self.first).clone()
     }
@@ -85,6 +97,30 @@ impl Standby {
         );
         all.sort();
         all
+    }
+
+    fn partitions_by_leader(&self) -> Result<BTreeMap<i32, Vec<Log>>, Fault> {
+        let mut led = BTreeMap::<i32, Vec<Log>>::new();
+        for log in self.partitions() {
+            led.entry(self.link.source.leader(&log)?).or_default().push(log);
+        }
+        Ok(led)
+    }
+
+    /// The offsets of all groups for the covered topics. Afterwards the transactions that have committed them have all their markers.
+    async fn read_offsets(
+        &self,
+        source: &mut Coordinators,
+        only_stable: bool,
+    ) -> Result<ByGroup<Commits>, Fault> {
+        let groups = source.list().await?;
+        let mut offsets = source.read(&groups, only_stable).await?;
+        offsets.values_mut().for_each(|commits| commits.retain(|(topic, _), _| self.link.covers(topic)));
+        offsets.retain(|_, commits| !commits.is_empty());
+        if !offsets.is_empty() {
+            markers::await_all_markers(&mut source.brokers).await?;
+        }
+        Ok(offsets)
     }
 
     /// Whether its topic is still the same, and on this chain.

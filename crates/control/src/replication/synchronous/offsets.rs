@@ -3,13 +3,15 @@
 use crate::{
     kafka::{
         CallError,
-        admin::groups::{Commits, Protocol},
+        admin::groups::{Commit, Commits, Protocol},
     },
     replication::{
         brokers::Brokers,
+        commits::entry,
         link::{Fault, Side},
     },
 };
+use pointsman_core::log::Log;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
 
@@ -127,6 +129,11 @@ impl Coordinators {
         }
         Ok(())
     }
+}
+
+/// The number that a commit on a cluster stands for.
+pub(super) fn position(log: &Log, side: &Side, commit: &Commit) -> Option<i64> {
+    Some(log.last_stamp(&[(side.id, entry(commit.clone())?.0)])?.at.number)
 }
 
 async fn call_one(

@@ -99,6 +99,20 @@ impl Fetched {
         }
     }
 
+    /// Whether one of its batches belongs to a transaction.
+    pub fn has_transaction(&self) -> bool {
+        self.batches().unwrap_or_default().iter().any(|batch| batch.header.is_transactional())
+    }
+
+    /// The offset behind its last record of a committed transaction.
+    pub fn end_of_commits(&self) -> Option<i64> {
+        self.batches()
+            .ok()?
+            .iter()
+            .rfind(|batch| batch.is_committed && batch.header.is_transactional())
+            .map(FetchedBatch::end)
+    }
+
     /// Whether compaction has removed one of these offsets. The fetch has begun at the first of them.
     pub fn has_hole(&self, offsets: &std::ops::Range<i64>) -> bool {
         let mut next = offsets.start;
@@ -128,6 +142,13 @@ impl FetchedBatch<'_> {
     /// The offset after its last one.
     pub fn end(&self) -> i64 {
         self.header.last_offset().saturating_add(1)
+    }
+
+    /// Whether it is the marker of a commit. The key of a control record has a length, a version and a type.
+    pub fn is_commit_marker(&self) -> bool {
+        self.header.is_control()
+            && next_record(&mut &self.bytes[HEADER_LEN..], &self.header, self.bytes)
+                .is_some_and(|record| matches!(record.content, [8, _, _, 0, 1, ..]))
     }
 
     /// Visits its records.

@@ -39,6 +39,8 @@ pub enum Job {
     Commit(Arc<str>, Vec<Partition>),
     /// What the producer with this id on the active cluster has just committed.
     Transaction(i64),
+    /// The offsets that have changed, each after the records of its transaction.
+    Offsets,
     /// All partitions with their stable records, and all offsets.
     Stable,
     /// Also the records behind open transactions.

@@ -7,10 +7,12 @@ mod recent;
 mod rules;
 #[cfg(test)]
 mod tests;
+mod transactional;
 
 pub use marks::{Errand, Job, Marks, Need, Partition, PartitionId, Wanted};
 pub use recent::RecentBatches;
 pub use rules::Rule;
+pub use transactional::TransactionalTopics;
 
 use super::ClusterId;
 use crate::{cluster::topology::is_internal, config::CopyConfig, support::counter::Counter};
@@ -53,6 +55,8 @@ pub struct Synchronous {
     pub recent: Arc<RecentBatches>,
     /// Shared between snapshots.
     pub waits: Arc<Waits>,
+    /// Shared between snapshots.
+    pub transactional: Arc<TransactionalTopics>,
 }
 
 /// The time that acknowledgements have waited for standbys.

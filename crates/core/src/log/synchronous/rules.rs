@@ -13,6 +13,8 @@ pub enum Rule {
     Commit,
     /// The commit of a transaction waits.
     Transaction,
+    /// A failover completes the transactions whose copy has begun.
+    Completion,
     /// A new topic or partition waits.
     Topic,
     /// No answer leaves without a standby before that is decided.
@@ -31,11 +33,12 @@ static OFF: AtomicU32 = AtomicU32::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 10] = [
+    pub const ALL: [(&str, Self); 11] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
         ("transaction", Self::Transaction),
+        ("completion", Self::Completion),
         ("topic", Self::Topic),
         ("decision", Self::Decision),
         ("catch-up", Self::CatchUp),
