@@ -6,7 +6,7 @@ use crate::state::ChainState;
 use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets},
-    failover::SwitchPoint,
+    failover::{Fetched, SwitchPoint},
     fleet::{
         facts::{Fact, Journal},
         lockstep::Lockstep,
@@ -42,6 +42,7 @@ pub(crate) struct Handover {
     /// The end offsets of each cluster that traffic has left.
     left: BTreeMap<Arc<str>, Arc<LogOffsets>>,
     pub(super) drained: Option<Drained>,
+    pub(super) fetched: Arc<Fetched>,
     /// Groups that have to come back after the last move of consumers, and the time of that move.
     expected: (Vec<Box<str>>, Now),
 }
@@ -72,6 +73,7 @@ impl Handover {
             point: Arc::new(point),
             left: BTreeMap::new(),
             drained: None,
+            fetched: Arc::default(),
             expected: (Vec::new(), Now::ZERO),
         }
     }
@@ -92,6 +94,8 @@ impl Handover {
         lockstep.add(&format!("offsets {chain}"), &(self.commits.offsets.clone() as _));
         lockstep.add(&format!("members {chain}"), &(self.members.clone() as _));
         lockstep.add(&format!("seeks {chain}"), &(self.members.seeks.clone() as _));
+        lockstep.add(&format!("resets {chain}"), &(self.members.resets.clone() as _));
+        lockstep.add(&format!("fetched {chain}"), &(self.fetched.clone() as _));
     }
 
     /// Applies a fact of another instance.

@@ -85,6 +85,9 @@ impl Reconciler {
             let exists = |name: &str| self.clusters.iter().any(|c| has(c, name));
             virtual_cluster.topic_ids.set_time(now, exists);
             virtual_cluster.mesh.note_placements(&virtual_cluster.placements, now);
+            if let Some(steps) = self.fleet.as_ref().and_then(|fleet| fleet.steps.as_ref()) {
+                virtual_cluster.mesh.share(&virtual_cluster.config.name, &mut steps.lock());
+            }
         }
         self.check_spans(now);
         self.begin_fleet_tick();

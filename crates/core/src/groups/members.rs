@@ -45,7 +45,7 @@ use std::{
 pub struct Members {
     table: Mutex<Table>,
     /// The groups whose members an offset reset has removed.
-    pub resets: Holds,
+    pub resets: Arc<Holds>,
     /// The resets of consumers without a group. Only the home chain has any.
     pub seeks: Arc<Seeks>,
 }
@@ -213,11 +213,12 @@ impl Members {
         let members = &mut of_group.members;
         let before = members.iter().position(|m| m.id == id).map(|at| members.remove(at));
         let member = Member::join(before.as_ref(), id, since, join, table.now);
+        table.announce(&key, &member, before.as_ref().is_some_and(Member::is_recalled));
         if before.is_none_or(|old| old.since != since || old.has_claims() != member.has_claims()) {
             table.share_join(&key, &member);
             table.inheritance.note_change(group);
         }
-        table.announce(&key, &member);
+
         if members.len() >= limits::MEMBERS_OF_GROUP {
             // Who was silent for longest has most likely been gone for long.
             members.remove(0);

@@ -13,6 +13,8 @@ pub(super) struct Wait {
     /// The period in which the current round began.
     period: u64,
     awaited: Option<Awaited>,
+    /// Some request of the connection has concerned a shared table.
+    pub(super) was_needed: bool,
 }
 
 impl Wait {
@@ -32,8 +34,9 @@ impl Connection {
 
     #[cold]
     pub(super) fn begin_wait(&mut self, number: u64) {
-        let Wait { period, awaited } = self.wait;
+        let Wait { period, awaited, .. } = self.wait;
         self.wait.awaited = self.updates().map(|updates| updates.awaited(number, period, awaited));
+        self.wait.was_needed = self.wait.is_on();
     }
 
     /// Ready with whether what is queued may be sent.

@@ -14,10 +14,14 @@ impl Connection {
         match self.shared.permission() {
             Permission::Serve(period) if self.closing.is_none() => {
                 self.period = period;
-                if !self.may_have_missed_migration() {
+                let detail = if self.may_have_missed_migration() {
+                    "the lease of this instance ended during a migration"
+                } else if self.wait.was_needed {
+                    // A late answer to EndTxn would end the transaction that the client has begun since.
+                    "the lease of this instance ended, and the client may have gone on through another"
+                } else {
                     return true;
-                }
-                let detail = "the lease of this instance ended during a migration";
+                };
                 self.close(CloseReason::Switched, detail.into());
             }
             Permission::Wait if !self.subscription.is_stopping() => {}

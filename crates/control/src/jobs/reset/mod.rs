@@ -301,7 +301,7 @@ impl Resets {
 
     async fn commit(&self, serving: &VirtualCluster, order: &Order, plan: &Plan) -> Result<(), ResetError> {
         let holds = || serving.chains.iter().map(|chain| &chain.members.resets);
-        holds().for_each(|holds| holds.hold(&order.group, self.clock.now() + limits::RESET_STEP));
+        holds().for_each(|holds| holds.hold_everywhere(&order.group, self.clock.now()));
         let result = retry(|| async {
             self.check_no_switch(serving)?;
             steps::commit(&mut self.requests(serving, &order.group), plan).await?;

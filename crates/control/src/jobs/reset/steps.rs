@@ -149,7 +149,7 @@ async fn select(requests: &mut Requests<'_>, topics: &[Selection]) -> Result<Vec
     Ok(selected.into_iter().collect())
 }
 
-/// Fails if the group has got a member since it was emptied. Other instances of a fleet keep nobody out, and in a mesh the commit succeeds
+/// Fails if the group has got a member since it was emptied. Instances that are no peers keep nobody out, and in a mesh the commit succeeds
 /// although that member may have read the old offsets.
 pub(super) async fn check_no_joins(requests: &mut Requests<'_>) -> Result<(), ResetError> {
     if requests.describe().await?.members.is_empty() {

@@ -133,9 +133,12 @@ impl Handover {
         drained.checked = Now::MAX;
         let (groups, readers, name) =
             (self.groups.clone(), drained.readers.clone(), drained.cluster.name.clone());
+        let of_peers = self.fetched.clone();
         Some(move || {
+            let mut fetched = readers.fetched();
+            let has_peers = of_peers.unite(since, &mut fetched);
             let may_fetch =
-                || groups.is_rebalancing() || groups.has_unfetched(&name, &ends, &readers.fetched());
+                || groups.is_rebalancing() || groups.has_unfetched(&name, &ends, &fetched, has_peers);
             if (!is_leaving && may_fetch()) || readers.behind(&ends) > 0 {
                 return Progress::Behind;
             }

@@ -50,6 +50,8 @@ pub struct Lockstep {
     was_out_of_step: bool,
     is_leaving: bool,
     links: u64,
+    /// The time of the tables at the last tick.
+    now: Now,
 }
 
 /// The fleet at one tick.
@@ -106,6 +108,8 @@ struct Peer {
     /// The last updates that it was sent and has confirmed; `None`: it is not waited for.
     cursor: Option<(u64, u64)>,
     heard: Now,
+    /// When it last confirmed an update, or had none to confirm.
+    kept_up: Now,
     /// Until then it serves no request that this instance does not learn of.
     trusted: Now,
     /// Its last receipt, and its time in its last message.
@@ -130,6 +134,7 @@ impl Lockstep {
             was_out_of_step: false,
             is_leaving: false,
             links: 0,
+            now: Now::ZERO,
         }
     }
 
@@ -153,6 +158,7 @@ impl Lockstep {
 
     /// Runs before each extension of the permit. Returns whether that may be extended.
     pub fn tick(&mut self, roster: &Roster, boot: Now, now: Now) -> bool {
+        self.now = now;
         self.check_gap(roster, boot);
         self.check_peers(roster, boot, now);
         let is_missing = |(process, peer): (&u64, &Peer)| {
@@ -252,6 +258,8 @@ impl Lockstep {
         for peer in self.peers.values_mut() {
             (peer.cursor, peer.said.granted) = (peer.cursor.map(|_| (head, head)), 0);
         }
+        // The end of a hold may be among the updates that were skipped.
+        self.each_table(|table| table.announce_all(self.now));
     }
 
     fn set_pace(&mut self) {
@@ -290,9 +298,12 @@ impl Lockstep {
             .peers
             .entry(process)
             .or_insert_with(|| Peer { trusted: boot + TRUST - ETCD_LEASE, ..Peer::default() });
+        if peer.cursor.is_none() {
+            (peer.heard, peer.kept_up) = (boot, boot);
+        }
         let confirmed = peer.cursor.map_or(queue.head(), |(_, confirmed)| confirmed);
         (peer.link, peer.cursor) = (Some((self.links, boot)), Some((confirmed, confirmed)));
-        (peer.heard, peer.told) = (boot, Default::default());
+        peer.told = Default::default();
         queue.has_peers = true;
         queue.wake_links();
         Link { process, number: self.links }
@@ -340,7 +351,7 @@ impl Lockstep {
     pub fn receive(&mut self, link: Link, message: &Message, boot: Now, now: Now) -> bool {
         let Some(peer) = linked(&mut self.peers, link) else { return false };
         let (before, echo) = (peer.said, message.echo.min(boot));
-        (peer.heard, peer.clock) = (boot, message.sent);
+        peer.hear(message, self.updates.queue().head(), boot);
         peer.link = peer.link.map(|(number, proved)| (number, proved.max(echo)));
         for Update(table, change) in &message.updates {
             if let Some(table) = self.tables.get(table).and_then(Weak::upgrade) {
@@ -362,6 +373,19 @@ impl Lockstep {
         self.confirm();
         self.updates.queue().wake_links();
         self.behind_since.is_some() && receipt.granted != before.granted
+    }
+}
+
+impl Peer {
+    /// A peer that talks but confirms nothing counts as silent. Its time is not echoed either, so its trust still ends first.
+    fn hear(&mut self, message: &Message, head: u64, boot: Now) {
+        let received = message.receipt.map_or(0, |receipt| receipt.received);
+        if self.cursor.is_some_and(|(_, confirmed)| confirmed >= head || received > confirmed) {
+            self.kept_up = boot;
+        }
+        if boot < self.kept_up + TRUST / 2 {
+            (self.heard, self.clock) = (boot, message.sent);
+        }
     }
 }
 

@@ -2,7 +2,10 @@
 
 use super::*;
 use crate::{
+    cluster::LogOffsets,
+    failover::Fetched,
     groups::{
+        cross_chain::{MeshState, member::Member},
         members::{Join, Members, Step},
         reset::{Listed, Seek},
     },
@@ -10,6 +13,7 @@ use crate::{
         commits::Commits,
         holders::{Holders, Identity, Next},
     },
+    routes::ChainIndex,
 };
 use pointsman_wire::ApiKey;
 use proptest::prelude::*;
@@ -24,6 +28,8 @@ struct Instance {
     lockstep: Lockstep,
     commits: Arc<Commits>,
     members: Arc<Members>,
+    mesh: MeshState,
+    fetched: Arc<Fetched>,
     paused_until: Now,
     serves: bool,
 }
@@ -35,6 +41,8 @@ struct Fleet {
     wires: [(Option<[Link; 2]>, Now); 3],
     /// When the lease of each process ends.
     leases: BTreeMap<u64, Now>,
+    /// Links break at messages with updates, as on a path that drops large packets.
+    loses_updates: bool,
     now: Now,
 }
 
@@ -56,7 +64,11 @@ impl Fleet {
         lockstep.add("producers", &(commits.clone() as _));
         lockstep.add("members", &(members.clone() as _));
         lockstep.add("seeks", &(members.seeks.clone() as _));
-        Instance { lockstep, commits, members, paused_until: Now::ZERO, serves: false }
+        lockstep.add("resets", &(members.resets.clone() as _));
+        let (mesh, fetched) = (MeshState::default(), Arc::<Fetched>::default());
+        mesh.share("main", &mut lockstep);
+        lockstep.add("fetched", &(fetched.clone() as _));
+        Instance { lockstep, commits, members, mesh, fetched, paused_until: Now::ZERO, serves: false }
     }
 
     fn crash(&mut self, at: usize) {
@@ -99,6 +111,9 @@ impl Fleet {
         let sent = [0, 1].map(|end| ends[end].poll_message(open[end], now, Waker::noop()));
         for (to, sent) in [1, 0].into_iter().zip(sent) {
             match sent {
+                Poll::Ready(Some(message)) if self.loses_updates && !message.updates.is_empty() => {
+                    *links = None
+                }
                 Poll::Ready(Some(message)) if open.map(|link| link.process) == others => {
                     _ = ends[to].receive(open[to], &message, now, now);
                 }
@@ -253,6 +268,86 @@ fn members_commit_and_wait_for_each_other_through_any_instance() {
     assert_eq!(revoke(0, "one", Some(false)), Step::Wait);
     assert_eq!(revoke(2, "two", None), Step::Revoke { is_repeated: false });
     assert_eq!([revoke(2, "two", Some(false)), revoke(0, "one", None)], [Step::Rejoin; 2]);
+}
+
+#[test]
+fn a_member_that_has_followed_a_recall_through_a_peer_is_stale_nowhere() {
+    let (mut fleet, a) = (Fleet::new(), Arc::<str>::from("a"));
+    let join = Join::Heartbeat { api: ApiKey::CONSUMER_GROUP_HEARTBEAT, owns: Some(true) };
+    for _ in 0..2 {
+        fleet.instances.iter().for_each(|of| of.members.recall(&a, "g", "one"));
+        fleet.instances[1].members.joined(&a, "g", "one", 1, join);
+        fleet.run(1);
+        assert!(fleet.instances[0].members.has_some(&a, "g"));
+    }
+}
+
+#[test]
+fn an_instance_that_was_paused_learns_that_a_migration_has_ended() {
+    let (mut fleet, topic) = (Fleet::new(), Arc::<str>::from("orders"));
+    fleet.holders(0).uses(P, &topic, fleet.now);
+    fleet.holders(0).hold_topics([topic].into(), fleet.now);
+    fleet.run(1);
+    fleet.holders(2).hold_topics(BTreeSet::new(), fleet.now);
+    fleet.run(1);
+    assert_eq!(fleet.batch(1, 0), Some(Next::Later), "only its owner ends a hold");
+    fleet.instances[1].paused_until = fleet.now + 30 * TICK;
+    fleet.run(25);
+    fleet.holders(0).hold_topics(BTreeSet::new(), fleet.now);
+    fleet.run(20);
+    assert_eq!(fleet.batch(1, 0), Some(Next::Pass));
+}
+
+#[test]
+fn the_wait_for_a_peer_that_connects_and_never_confirms_ends() {
+    let mut fleet = Fleet::new();
+    fleet.loses_updates = true;
+    assert!((0..3).any(|_| fleet.batch(0, 0) == Some(Next::Pass)));
+}
+
+#[test]
+fn a_reset_holds_its_group_on_peers_and_waits_for_their_commits() {
+    let mut fleet = Fleet::new();
+    let commit = fleet.instances[1].mesh.unfenced.begin("g");
+    fleet.instances[0].members.resets.hold_everywhere("g", fleet.now);
+    let is_committing = fleet.instances[0].mesh.unfenced.watch("g");
+    assert!(is_committing(), "no peer has answered");
+    fleet.run(1);
+    assert!(is_committing() && fleet.instances[2].members.resets.is_held("g", fleet.now));
+    drop(commit);
+    fleet.instances[0].members.resets.release("g");
+    fleet.run(1);
+    assert!(!is_committing() && !fleet.instances[2].members.resets.is_held("g", fleet.now));
+}
+
+#[test]
+fn partitions_that_a_member_of_a_mesh_holds_through_a_peer_are_awaited() {
+    let (mut fleet, mut member, chain) = (Fleet::new(), Member::default(), ChainIndex(0));
+    member.chains.entry(chain).or_default().held.insert(([7; 16], 3));
+    for at in [0, 1] {
+        fleet.instances[at].mesh.members.set("g", "one", Some(member.clone()), fleet.now);
+        fleet.run(1);
+    }
+    let members = fleet.instances[0].mesh.members.clone();
+    assert!(members.get("g", "one").is_none(), "its epochs would be outdated when it returns");
+    assert!(members.holds_older("g", "two", chain, 4, fleet.now));
+    assert!(members.any_live("g", fleet.now, &|_, of| of.reads_elsewhere(ChainIndex(1), "orders", [7; 16])));
+    fleet.instances[2].mesh.members.set("g", "one", None, fleet.now);
+    fleet.run(1);
+    assert!(!members.has_live_member("g", fleet.now));
+}
+
+#[test]
+fn a_drain_knows_what_is_fetched_through_peers_in_the_same_drain() {
+    let (mut fleet, topic) = (Fleet::new(), Arc::from("orders"));
+    let mut unite = |at: usize, since, index| {
+        let mut fetched = LogOffsets::default();
+        fetched.set(&topic, index, 5);
+        fleet.run(1);
+        assert!(fleet.instances[at].fetched.unite(since, &mut fetched));
+        Vec::from_iter(fetched.known().map(|(_, index, _)| index))
+    };
+    assert_eq!([unite(0, 1, 0), unite(1, 3, 1), unite(2, 3, 2)], [vec![0], vec![1], vec![1, 2]]);
 }
 
 proptest! {

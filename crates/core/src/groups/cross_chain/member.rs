@@ -18,6 +18,9 @@ use std::{
 /// Virtual topic ids and partition indexes.
 pub(crate) type Partitions = BTreeSet<([u8; 16], i32)>;
 
+/// What other members may have to wait for. By chain: the term, the subscribed topics, and the ids of the topics with held partitions.
+pub(super) type Claims = Vec<(ChainIndex, u64, BTreeSet<Arc<str>>, BTreeSet<[u8; 16]>)>;
+
 /// What an element of a B-tree of partitions or names takes, in a node that is half empty.
 const ELEMENT: usize = 48;
 
@@ -38,6 +41,10 @@ pub(crate) struct Member {
     /// Since when a revocation is put off.
     postponed: Option<Now>,
     pub(crate) chains: BTreeMap<ChainIndex, Membership>,
+    /// Its heartbeats pass a peer, so only its [`Claims`] are known.
+    pub(super) is_elsewhere: bool,
+    /// When peers were last told of them.
+    pub(super) shared_at: Now,
 }
 
 /// A member on one chain.
@@ -91,6 +98,23 @@ impl Member {
             membership.lost_at = now;
             self.announced.extend(&membership.held);
         }
+    }
+
+    pub(super) fn claims(&self) -> Claims {
+        let claim = |(chain, on): (&ChainIndex, &Membership)| {
+            let topics = on.topics.iter().filter(|_| !on.unsubscribed).cloned().collect();
+            (*chain, on.term, topics, on.held.iter().map(|(topic, _)| *topic).collect())
+        };
+        self.chains.iter().map(claim).collect()
+    }
+
+    /// A member of a peer. One partition stands for all that it holds of a topic.
+    pub(super) fn elsewhere(claims: Claims, now: Now) -> Self {
+        let chains = claims.into_iter().map(|(chain, term, topics, held)| {
+            let held = held.into_iter().map(|topic| (topic, 0)).collect();
+            (chain, Membership { term, topics, held, ..Membership::default() })
+        });
+        Self { is_elsewhere: true, last_heartbeat: now, chains: chains.collect(), ..Self::default() }
     }
 
     pub(crate) fn accepts(&self, epoch: i32) -> bool {

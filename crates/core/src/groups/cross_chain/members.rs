@@ -1,18 +1,23 @@
-//! The members of KIP-848 groups and share groups that send their heartbeats through this process.
+//! The members of KIP-848 groups and share groups that send their heartbeats through this process, and the claims of those of its peers.
 
-use super::member::Member;
+use super::member::{Claims, Member};
 use crate::{
-    Now, limits,
+    Now,
+    fleet::lockstep::{Outlet, Replica},
+    limits,
     routes::ChainIndex,
     support::table::{Kind, Table, Usage},
 };
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
 #[derive(Debug)]
-pub(crate) struct Members(Mutex<Table<Box<str>, Group>>);
+pub(crate) struct Members {
+    groups: Mutex<Table<Box<str>, Group>>,
+    outlet: OnceLock<Outlet>,
+}
 
 #[derive(Debug, Default)]
 struct Group {
@@ -24,20 +29,25 @@ struct Group {
 
 impl Default for Members {
     fn default() -> Self {
-        Self(Mutex::new(Table::new(Usage::of(Kind::MeshMembers))))
+        Self { groups: Mutex::new(Table::new(Usage::of(Kind::MeshMembers))), outlet: OnceLock::new() }
     }
 }
 
 impl Members {
     fn table(&self) -> MutexGuard<'_, Table<Box<str>, Group>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn usage(&self) -> Arc<Usage> {
         self.table().usage().clone()
     }
 
+    /// A member whose last heartbeat has passed this process.
     pub(crate) fn get(&self, group: &str, id: &str) -> Option<Arc<Member>> {
+        self.find(group, id).filter(|member| !member.is_elsewhere)
+    }
+
+    fn find(&self, group: &str, id: &str) -> Option<Arc<Member>> {
         self.table().peek(group)?.members.get(id).cloned()
     }
 
@@ -51,7 +61,33 @@ impl Members {
     }
 
     /// Stores a member, or (`None`) removes it.
-    pub(crate) fn set(&self, name: &str, id: &str, member: Option<Member>, now: Now) {
+    pub(crate) fn set(&self, name: &str, id: &str, mut member: Option<Member>, now: Now) {
+        if self.outlet.get().is_some() {
+            let (before, claims) = (self.find(name, id), member.as_ref().map(Member::claims));
+            let is_due =
+                |known: &Member| known.is_elsewhere || now >= known.shared_at + limits::MESH_SESSION / 4;
+            if before.as_deref().is_some_and(is_due) || before.map(|known| known.claims()) != claims {
+                self.announce(name, id, claims);
+                member.iter_mut().for_each(|member| member.shared_at = now);
+            }
+        }
+        self.store(name, id, member, now);
+    }
+
+    /// Nobody waits for claims that are too large for an update.
+    fn announce(&self, name: &str, id: &str, claims: Option<Claims>) {
+        let fits = |all: &Claims| {
+            let bytes =
+                all.iter().flat_map(|claim| &claim.2).map(|topic| topic.len() + size_of::<Arc<str>>());
+            bytes.sum::<usize>() <= limits::LOCKSTEP_MESSAGE / 2
+                && all.iter().map(|claim| claim.3.len()).sum::<usize>() <= limits::LOCKSTEP_PARTITIONS
+        };
+        if let Some(outlet) = self.outlet.get() {
+            outlet.announce(&(name, id, claims.filter(fits)));
+        }
+    }
+
+    fn store(&self, name: &str, id: &str, member: Option<Member>, now: Now) {
         let mut table = self.table();
         table.at(now);
         let mut group = table.remove(name).unwrap_or_default();
@@ -102,6 +138,29 @@ impl Members {
         let table = self.table();
         let mut members = table.peek(group).into_iter().flat_map(|group| &group.members);
         members.any(|(id, member)| member.last_heartbeat + limits::MESH_SESSION > now && fits(id, member))
+    }
+}
+
+impl Replica for Members {
+    fn connect(&self, outlet: Outlet) {
+        self.outlet.get_or_init(|| outlet);
+    }
+
+    fn merge(&self, change: &str, _: u64, now: Now) {
+        if let Ok((name, id, claims)) = serde_json::from_str::<(String, String, Option<Claims>)>(change) {
+            self.store(&name, &id, claims.map(|claims| Member::elsewhere(claims, now)), now);
+        }
+    }
+
+    fn announce_all(&self, now: Now) {
+        for (name, group) in self.table().iter() {
+            let is_here = |member: &Member| {
+                !member.is_elsewhere && now < member.last_heartbeat + limits::MESH_SESSION / 4
+            };
+            for (id, member) in group.members.iter().filter(|(_, member)| is_here(member)) {
+                self.announce(name, id, Some(member.claims()));
+            }
+        }
     }
 }
 

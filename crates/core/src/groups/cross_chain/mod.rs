@@ -5,24 +5,31 @@ pub(crate) mod member;
 pub(crate) mod members;
 pub(crate) mod subscription;
 
-use crate::{Now, limits, log::migration::Placements, routes::ChainIndex, support::table::Usage};
+use crate::{
+    Now, fleet::lockstep::Lockstep, limits, log::migration::Placements, routes::ChainIndex,
+    support::table::Usage,
+};
 use idle_offsets::IdleOffsets;
 use members::Members;
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 /// The state of one virtual cluster with routes. Shared between snapshots.
 #[derive(Debug, Default)]
 pub struct MeshState {
-    pub(crate) members: Members,
+    pub(crate) members: Arc<Members>,
     pub(crate) idle_offsets: IdleOffsets,
     /// What a reset has to wait for.
-    pub unfenced: super::reset::UnfencedCommits,
+    pub unfenced: Arc<super::reset::UnfencedCommits>,
     /// When clients last created, deleted or extended a topic of each chain.
     topic_changes: Mutex<BTreeMap<ChainIndex, Now>>,
     migrations: Mutex<Migrations>,
+    is_shared: AtomicBool,
 }
 
 /// When topics migrated.
@@ -35,6 +42,14 @@ struct Migrations {
 }
 
 impl MeshState {
+    /// Shares its tables with the peers, unless it does already. `name`: that of its virtual cluster.
+    pub fn share(&self, name: &str, lockstep: &mut Lockstep) {
+        if !self.is_shared.swap(true, Ordering::Relaxed) {
+            lockstep.add(&format!("mesh members {name}"), &(self.members.clone() as _));
+            lockstep.add(&format!("mesh commits {name}"), &(self.unfenced.clone() as _));
+        }
+    }
+
     /// How full its tables are.
     pub fn usages(&self) -> [Arc<Usage>; 2] {
         [self.members.usage(), self.idle_offsets.usage()]

@@ -12,14 +12,14 @@ use pointsman_wire::ApiKey;
 
 const API: Option<i16> = Some(ApiKey::CONSUMER_GROUP_HEARTBEAT.0);
 
-/// A group, the id of a member, the generation of its join, and whether it has partitions.
-type Change = (Key, String, u64, bool);
+/// A group, the id of a member, the generation of its join, whether it has partitions, and whether it has just followed a recall.
+type Change = (Key, String, u64, bool, bool);
 
 impl Table {
     /// A member has sent a heartbeat.
-    pub(super) fn announce(&self, key: &Key, member: &Member) {
+    pub(super) fn announce(&self, key: &Key, member: &Member, has_rejoined: bool) {
         if let Some(outlet) = self.outlet.as_ref().filter(|_| member.heartbeat_api() == API) {
-            outlet.announce(&(key, &member.id, member.since, member.owns()));
+            outlet.announce(&(key, &member.id, member.since, member.owns(), has_rejoined));
         }
     }
 }
@@ -30,13 +30,16 @@ impl Replica for Members {
     }
 
     fn merge(&self, change: &str, _: u64, now: Now) {
-        let Ok((key, id, since, owns)) = serde_json::from_str::<Change>(change) else { return };
+        let Ok((key, id, since, owns, has_rejoined)) = serde_json::from_str::<Change>(change) else { return };
         self.set_time(now);
         let mut table = self.table();
         let mut group = table.take(&key);
         group.learn_join(&id, since, Standing::joined_by(API));
         if let Some(member) = group.members.iter_mut().find(|member| member.id == id && member.since == since)
         {
+            if has_rejoined {
+                *member = Member::of_other_instance(&id, since, Standing::joined_by(API));
+            }
             member.see_elsewhere(owns, now);
         }
         table.keep(key, group);
@@ -49,7 +52,7 @@ impl Replica for Members {
                 .members
                 .iter()
                 .filter(|member| member.is_reading(now))
-                .for_each(|member| table.announce(key, member));
+                .for_each(|member| table.announce(key, member, false));
         }
     }
 }

@@ -32,7 +32,7 @@ impl Members {
         let mut table = self.table();
         let member = table.find(&cluster, group, id)?;
         let (result, member) = (change(member), member.clone());
-        table.announce(&(cluster, group.into()), &member);
+        table.announce(&(cluster, group.into()), &member, false);
         Some(result)
     }
 

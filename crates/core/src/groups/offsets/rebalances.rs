@@ -30,8 +30,14 @@ impl Groups {
     }
 
     /// Whether a running group has uncommitted records in a partition that nobody has `fetched`. After a start any group may be running.
-    /// In a fleet this is unknown, because it may fetch through another instance.
-    pub fn has_unfetched(&self, cluster: &str, ends: &LogOffsets, fetched: &LogOffsets) -> bool {
+    /// In a fleet this is unknown, unless the partitions of all other instances are included (`has_peers`).
+    pub fn has_unfetched(
+        &self,
+        cluster: &str,
+        ends: &LogOffsets,
+        fetched: &LogOffsets,
+        has_peers: bool,
+    ) -> bool {
         (fetched.is_empty() && self.has_unknown_reader())
             || self.names().chunks(CHUNK).any(|chunk| {
                 let table = self.table();
@@ -41,7 +47,7 @@ impl Groups {
                             && table.spot(group, topic, index, cluster).offset.max(0) < end
                     })
                 };
-                table.journal.is_none()
+                (table.journal.is_none() || has_peers)
                     && chunk.iter().any(|name| {
                         let running = table.groups.peek(name).filter(|group| group.seen + LIVES >= table.now);
                         running
@@ -61,13 +67,13 @@ mod tests {
         let (mut ends, mut fetched) = (LogOffsets::default(), LogOffsets::default());
         groups.saw("g", "orders", 0, &"primary".into(), 1, 5);
         ends.set(&topic, 0, 5);
-        assert!(!groups.has_unfetched("primary", &ends, &fetched));
+        assert!(!groups.has_unfetched("primary", &ends, &fetched, false));
         ends.set(&topic, 1, 1);
-        assert!(groups.has_unfetched("primary", &ends, &fetched));
+        assert!(groups.has_unfetched("primary", &ends, &fetched, false));
         fetched.set(&topic, 1, 0);
-        assert!(!groups.has_unfetched("primary", &ends, &fetched));
+        assert!(!groups.has_unfetched("primary", &ends, &fetched, false));
         groups.set_time(LIVES * 2);
-        assert!(!groups.has_unfetched("primary", &ends, &LogOffsets::default()));
+        assert!(!groups.has_unfetched("primary", &ends, &LogOffsets::default(), false));
     }
 
     #[test]

@@ -124,9 +124,7 @@ impl Holders {
             table.begin_era(era);
         }
         match change {
-            Change::Leaving(topics) => {
-                (table.leaving, table.leaving_since, table.leaving_by) = (topics, now, Some(from));
-            }
+            Change::Leaving(topics) => table.set_leaving(topics, Some(from), now),
             Change::Replaced(producer) => table.note_replaced(producer),
             Change::Holder(entry) if era == table.era => merged = table.merge(*entry, now),
             Change::Removed(producer) if table.holder(producer).is_some() => table.remove(producer.id),
@@ -139,9 +137,7 @@ impl Holders {
     pub(crate) fn announce_all(&self, now: Now) {
         let table = self.table();
         table.send(&Change::Era);
-        if table.leaving_by.is_none() && !table.leaving.is_empty() {
-            table.announce_leaving();
-        }
+        table.announce_leaving();
         table.replaced.iter().for_each(|producer| _ = table.send(&Change::Replaced(*producer)));
         for (id, holder) in &table.producers {
             let topics = Vec::from_iter(holder.usage.iter().flat_map(|usage| usage.recent(now)));
@@ -206,8 +202,17 @@ impl Table {
         self.send(&Change::Replaced(producer));
     }
 
+    /// Only the instance that has begun a hold ends it.
+    pub(super) fn set_leaving(&mut self, topics: BTreeSet<Arc<str>>, by: Option<u64>, now: Now) {
+        if !topics.is_empty() || self.leaving_by == by {
+            (self.leaving, self.leaving_since, self.leaving_by) = (topics, now, by);
+        }
+    }
+
+    /// Announces the topics that this instance holds, also if there are none: a peer may have missed the end.
     pub(super) fn announce_leaving(&self) {
-        self.send(&Change::Leaving(self.leaving.clone()));
+        let own = self.leaving.iter().filter(|_| self.leaving_by.is_none());
+        self.send(&Change::Leaving(own.cloned().collect()));
     }
 
     /// Tells the peers of a producer, if it has changed.

@@ -145,7 +145,7 @@ impl Holders {
     /// The producers of these topics may end their transactions, and begin none. An empty set ends that.
     pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>, now: Now) {
         let mut table = self.table();
-        (table.leaving, table.leaving_since, table.leaving_by) = (topics, now, None);
+        table.set_leaving(topics, None, now);
         table.announce_leaving();
         self.is_migrating.store(table.is_migrating(), Ordering::Release);
     }

@@ -80,7 +80,7 @@ pub(super) fn heartbeat(asked: &Asked, mut request: Struct) -> Next {
     let known = asked.member(&request);
     let member = match known {
         _ if epoch < JOIN => return leave(asked, request, known.as_deref()),
-        Some(fenced) if epoch == JOIN && fenced.has_lost_all() => {
+        _ if epoch == JOIN && known.as_deref().is_none_or(Member::has_lost_all) => {
             // It has released everything, so other members need not wait for it.
             asked.state().members.set(request.str("GroupId"), request.str("MemberId"), None, asked.now);
             Member::default()
