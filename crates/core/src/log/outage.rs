@@ -4,9 +4,9 @@
 //! them. So only readers that were running at the loss pass. One that starts in lost history waits, as for a partition without a leader.
 
 use super::{ClusterId, Log};
-use crate::{Now, limits::READER_RECONNECT};
+use crate::{Now, cluster::LogOffsets, limits::READER_RECONNECT};
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
 };
 
@@ -19,6 +19,8 @@ pub struct Outage {
     groups: BTreeSet<Box<str>>,
     /// Topics in which a reader has had to wait. Only those with a log get here.
     awaited: Mutex<BTreeSet<Arc<str>>>,
+    /// The highest first offsets that blocked readers were judged by.
+    starts: Mutex<BTreeMap<ClusterId, LogOffsets>>,
 }
 
 /// A reader whose next record is on a lost cluster.
@@ -50,7 +52,7 @@ pub enum Depth {
 impl Outage {
     /// An outage whose beginning this process has seen. `groups` were running then.
     pub fn new(lost: Now, left_out: Now, groups: BTreeSet<Box<str>>) -> Self {
-        Self { times: Some((lost, left_out)), groups, awaited: Mutex::default() }
+        Self { times: Some((lost, left_out)), groups, ..Self::default() }
     }
 
     /// Whether a reader goes on behind the cluster's records.
@@ -64,6 +66,18 @@ impl Outage {
             Depth::SpanStart => is_passed || was_reading,
             Depth::LogStart => is_passed || (was_reading && was_here),
         }
+    }
+
+    /// The first offset of a partition, which never falls during the outage. A killed broker can return with records that it had deleted, and
+    /// a reader that waits at the start would then look like a running one.
+    pub fn start(&self, cluster: ClusterId, (topic, partition): (&str, i32), polled: i64) -> i64 {
+        let mut all = self.starts.lock().unwrap_or_else(PoisonError::into_inner);
+        let starts = all.entry(cluster).or_default();
+        let known = starts.get(topic, partition).unwrap_or(0);
+        if polled > known {
+            starts.set(&topic.into(), partition, polled);
+        }
+        polled.max(known)
     }
 
     /// Whether the cluster was lost at this time or later.

@@ -107,7 +107,8 @@ impl OneLog {
         }
         let holds = |record: &(ClusterId, i64)| {
             let outage = &**self.outages.get(&record.0)?;
-            let depth = log.depth(*record, |cluster| self.start(cluster, topic, partition));
+            let depth = log
+                .depth(*record, |on| outage.start(on, (topic, partition), self.start(on, topic, partition)));
             let (is_table, is_passed) =
                 (self.topics.is_table(topic), self.passed.has(topic, partition, *record));
             (log.is_replicated()

@@ -114,9 +114,10 @@ impl LastCommit<'_> {
     fn starts_at(&self, record: (ClusterId, i64)) -> bool {
         let ((_, topic, index), one_log) = (self.pair, self.one_log);
         let first = &self.log.spans()[0];
-        one_log.outages.contains_key(&record.0)
-            && (record == (first.cluster, first.real)
-                || self.log.depth(record, |on| one_log.start(on, topic, index)) == Depth::LogStart)
+        one_log.outages.get(&record.0).is_some_and(|outage| {
+            let start = |on| outage.start(on, (topic, index), one_log.start(on, topic, index));
+            record == (first.cluster, first.real) || self.log.depth(record, start) == Depth::LogStart
+        })
     }
 
     /// What the group has committed last, and whether that is exact.

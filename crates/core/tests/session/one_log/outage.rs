@@ -90,6 +90,16 @@ fn a_reader_of_a_table_passes_over_no_whole_span() {
 }
 
 #[test]
+fn a_reader_waits_on_when_the_lost_cluster_returns_with_deleted_records() {
+    let mut rig = after_switch(FAILED_OVER);
+    change(&mut rig, |one_log| lose(one_log, true, &[]));
+    for start in [120, 0] {
+        rig.primary.ends.take_starts([(&"orders".into(), 0, start)].into_iter());
+        assert_eq!((goes_on(&mut rig, 120), passed(&rig)), (false, None), "from {start}");
+    }
+}
+
+#[test]
 fn nobody_waits_for_deleted_records() {
     let mut rig = after_switch(FAILED_OVER);
     rig.primary.ends.take_starts([(&"orders".into(), 0, 200)].into_iter());
