@@ -6,12 +6,12 @@ use crate::state::ChainState;
 use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets},
-    failover::{Fetched, SwitchPoint},
+    failover::SwitchPoint,
     fleet::{
         facts::{Fact, Journal},
         lockstep::Lockstep,
     },
-    groups::{Backlog, FirstUnread, Groups, SavedGroups, members::Members},
+    groups::{Backlog, Fetched, FirstUnread, Groups, SavedGroups, members::Members},
     observe::status::{AbsentGroups, Stranded, StrandedTopic},
     producers::{commits::Commits, openings::Openings, order_guard::OrderGuard},
     snapshot::OneLog,

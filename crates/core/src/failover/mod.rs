@@ -39,7 +39,6 @@ pub use switch::{Reason, Switch};
 pub use switch_points::{
     SwitchPoint,
     drain::{Consumers, Drained, Ended, Term},
-    fetched::Fetched,
     readers::{Readers, Reading},
 };
 

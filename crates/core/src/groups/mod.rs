@@ -13,5 +13,7 @@ pub mod reset;
 pub mod signature;
 mod switch_points;
 
-pub use offsets::{Backlog, FirstUnread, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread};
+pub use offsets::{
+    Backlog, Fetched, FirstUnread, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread,
+};
 pub use switch_points::{Presence, Stay, beginning};

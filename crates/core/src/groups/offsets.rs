@@ -5,6 +5,7 @@
 //! are read before their first commit, see `uncommitted.rs`, and `beginnings.rs` with one log.
 
 mod beginnings;
+mod fetched;
 mod former;
 mod positions;
 mod rebalances;
@@ -29,6 +30,7 @@ use std::{
     time::Duration,
 };
 
+pub use fetched::Fetched;
 pub use former::FormerCommit;
 pub use positions::GroupPosition;
 pub use report::{FirstUnread, Unread};

@@ -3,7 +3,6 @@
 //! `groups`, `session` and the reconcile loop have their parts in modules of the same name.
 
 pub(super) mod drain;
-pub(super) mod fetched;
 pub(super) mod readers;
 
 use crate::cluster::LogOffsets;

@@ -3,8 +3,8 @@
 use super::*;
 use crate::{
     cluster::LogOffsets,
-    failover::Fetched,
     groups::{
+        Fetched,
         cross_chain::{MeshState, member::Member},
         members::{Join, Members, Step},
         reset::{Listed, Seek},
