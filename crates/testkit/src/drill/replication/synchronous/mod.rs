@@ -45,8 +45,13 @@ const FLAPS_MS: [u64; 4] = [300, 1_500, 5_500, 700];
 /// Before two of three losses the standby stands still for two records of each producer. So each has a batch that is not acknowledged.
 const STALL: Duration = Duration::from_millis(2_000 / load::RATE as u64);
 /// A broker starts in each round. These spare it the verifier and the full collections of a growing heap.
-const QUICK_START: [&str; 4] =
-    ["-XX:-BytecodeVerificationRemote", "-Xms256m", "-Xmn128m", "-XX:MetaspaceSize=128m"];
+const QUICK_START: [&str; 5] = [
+    "-XX:+UnlockDiagnosticVMOptions",
+    "-XX:-BytecodeVerificationRemote",
+    "-Xms256m",
+    "-Xmn128m",
+    "-XX:MetaspaceSize=128m",
+];
 
 /// The options of the drill. [`USAGE`] explains them.
 #[derive(Debug)]
