@@ -67,13 +67,17 @@ fn each_rule_of_synchronous_replication_is_missed() {
         };
         // The search begins where the rare ones were last found.
         let first = match rule {
-            "decision" => 4_000_060,
+            "decision" => 4_000_065,
             "catch-up" | "eligibility" => 4_000_003,
             "commit" => 4_000_033,
-            "transaction" => 4_000_029,
+            "transaction" => 4_000_175,
+            "completion" => 4_000_301,
             _ => 4_000_023,
         };
-        let seed = (first..4_000_500).map(|seed: u64| seed.to_string()).find(fails).expect(rule);
+        // Every 21st seed is a day of transactions.
+        let step = if matches!(rule, "transaction" | "completion") { 21 } else { 1 };
+        let seed =
+            (first..).step_by(step).take(450).map(|seed: u64| seed.to_string()).find(fails).expect(rule);
         assert!(simulate(&["--seed", &seed]).contains(" passes: "), "{rule}");
     }
 }
