@@ -226,7 +226,7 @@ pub(super) const COMMITS: Kind = Kind {
     check: "commits",
     severity: Blocker,
     consequence: "Groups read again what they have read since the last copied commit.",
-    remedy: "Give Pointsman's user Read on all groups of both clusters, and stop consumers that use the standby directly.",
+    remedy: "Wait a minute if it is new or has just returned. Then give Pointsman's user Read on all groups of both clusters, and stop consumers that use the standby directly.",
 };
 pub(super) const CHECKPOINTS: Kind = Kind {
     check: "commits",

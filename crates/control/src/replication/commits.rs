@@ -46,12 +46,21 @@ struct Follower {
     list_at: Now,
     /// How many partitions had a copy at the last list. Further ones need the commits of idle groups too.
     copies: usize,
+    /// Whether each group has had its turn once. Until then the copy has no age, and rounds follow without a pause.
+    has_all: bool,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
     let [source, target] = [&link.source, &link.target].map(Coordinators::new);
-    let mut follower =
-        Follower { link: link.clone(), source, target, listed: Vec::new(), list_at: Now::ZERO, copies: 0 };
+    let mut follower = Follower {
+        link: link.clone(),
+        source,
+        target,
+        listed: Vec::new(),
+        list_at: Now::ZERO,
+        copies: 0,
+        has_all: false,
+    };
     let mut share_at = Now::ZERO;
     loop {
         let _ = timeout(INTERVAL, link.commits_due.notified()).await;
@@ -68,7 +77,7 @@ pub(super) async fn run(link: Arc<Link>) {
 }
 
 impl Follower {
-    /// Returns whether nothing has failed.
+    /// Returns whether nothing has failed, and no group waits for its first turn.
     async fn round(&mut self) -> bool {
         let mut is_whole = self.list().await;
         let mut groups = BTreeSet::from_iter(self.link.around.groups.alive());
@@ -89,17 +98,24 @@ impl Follower {
                 break;
             }
         }
-        is_whole
+        self.has_all |= is_whole && self.listed.is_empty() && self.copied_partitions() <= self.copies;
+        if is_whole && !self.has_all {
+            self.link.commits_due.notify_one();
+        }
+        is_whole && self.has_all
+    }
+
+    fn copied_partitions(&self) -> usize {
+        self.link
+            .partitions()
+            .values()
+            .filter(|of| of.cursor.is_some() || of.owner == super::link::Owner::Peer)
+            .count()
     }
 
     /// Lists all groups if it is time. Returns false if a broker has not answered.
     async fn list(&mut self) -> bool {
-        let copies = self
-            .link
-            .partitions()
-            .values()
-            .filter(|of| of.cursor.is_some() || of.owner == super::link::Owner::Peer)
-            .count();
+        let copies = self.copied_partitions();
         if !self.listed.is_empty() || (self.link.now() < self.list_at && copies <= self.copies) {
             return true;
         }

@@ -125,6 +125,24 @@ fn commits_that_do_not_reach_the_standby_are_a_blocker() {
 }
 
 #[test]
+fn the_first_green_waits_for_the_commits_of_all_idle_groups() {
+    let world = World::new(2);
+    world.direct[PRIMARY].write(ORDERS, "a b");
+    // Groups are copied from the last name to the first.
+    world.direct[PRIMARY].commit("g0", ORDERS, 1);
+    drop(alter(&world.clusters[PRIMARY], ApiKey::LIST_GROUPS, |answer| {
+        answer.set(
+            "Groups",
+            Vec::from_iter((0..1_200).map(|n| Struct::new().with("GroupId", format!("g{n}")))),
+        );
+    }));
+
+    let world = world.green("");
+
+    assert_ne!(world.direct[SECONDARY].committed("g0", ORDERS), -1);
+}
+
+#[test]
 fn identical_offsets_that_stay_behind_are_a_blocker() {
     let world = World::new(2).in_mode("replication: identical_offsets").green("max_lag: 1s");
 
