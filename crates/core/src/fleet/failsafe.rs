@@ -179,12 +179,12 @@ impl Failsafe {
         }
     }
 
-    /// Follows a view that the admission has taken in. `is_quiet`: other instances may not be registered yet.
-    pub(super) fn on_view(&mut self, renewed: Option<(Now, u64)>, is_quiet: bool) {
+    /// Follows a view that the admission has taken in. `may_admit`: other instances have had time to register.
+    pub(super) fn on_view(&mut self, renewed: Option<(Now, u64)>, may_admit: bool) {
         self.renewed = renewed;
         self.vouches.retain(|id, _| self.admission.roster.has(*id));
         self.goodbyes.retain(|id, _| self.admission.departed.contains(id));
-        self.admission.propose(renewed.is_some() && !is_quiet && self.promises.is_empty(), self.now);
+        self.admission.propose(may_admit && self.promises.is_empty(), self.now);
     }
 
     /// This instance serves without etcd only after another view.

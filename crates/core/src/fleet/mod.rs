@@ -222,13 +222,14 @@ impl Member {
             *self.serves_from.get_or_insert(if view.leader.is_some() { now } else { now + ETCD_LEASE });
         let (has_permit, admission) = (self.lease().is_current(), &mut self.failsafe.admission);
         admission.on_view((&view.roster, view.basis), view.instances.values(), has_permit, now);
-        let serves = now >= serves_from
-            && admission.may_serve(now)
-            && view.instances.values().all(|report| report.confirmed <= self.newest);
+        let is_admitted = now >= serves_from && admission.may_serve(now);
+        let serves = is_admitted && view.instances.values().all(|report| report.confirmed <= self.newest);
         if serves {
             self.until = renewed + FLEET_PERMIT;
         }
-        self.failsafe.on_view(serves.then_some((renewed, self.newest)), now < self.quiet_until);
+        // An instance with an older state admits others too: only a member can store the newer one.
+        self.failsafe
+            .on_view(serves.then_some((renewed, self.newest)), is_admitted && now >= self.quiet_until);
         // So slots and partitions stay where they are while the instances register again one by one.
         for (name, report) in std::mem::take(&mut self.view.instances) {
             if self.failsafe.has_promised(&report) {

@@ -83,3 +83,15 @@ fn a_newcomer_waits_longer_than_members_serve_and_does_not_serve_beside_one() {
         );
     }
 }
+
+#[test]
+fn a_member_on_a_restored_etcd_admits_the_instance_that_has_the_newer_state() {
+    let mut member = first_of(&[0, 1]);
+    let (mut view, now) = (member.view().clone(), Now::from_secs(3));
+    view.instances.insert(peer(2).name, Report { peer: Some(peer(2)), confirmed: 9, ..Report::default() });
+
+    member.on_view(view, now, now);
+
+    assert_eq!(member.lease(), Lease::Expired);
+    assert!(member.failsafe.change().is_some_and(|change| change.roster.has(PeerId(2))));
+}
