@@ -31,6 +31,11 @@ fn until_awaited(world: &World, number: usize, name: &str) {
     assert_eq!(status["fleet"]["leader"], Value::Null);
 }
 
+fn roster_revision(world: &World) -> Value {
+    let found = world.etcd[0].call("/v3/kv/range", &json!({ "key": encoded("/pointsman/fleet/roster") }));
+    found.expect("read")["kvs"][0]["mod_revision"].take()
+}
+
 fn stop(instance: &mut Instance) {
     instance.process.terminate();
     assert!(block_in_place(|| instance.process.wait_exit(LIMIT)).expect("it ends").success());
@@ -80,6 +85,14 @@ async fn a_newcomer_serves_but_leads_only_when_the_former_members_have_ended() {
     world.spawn(PEERS, |text| text + ONE_LOG);
 
     until_awaited(&world, 1, "127.0.0.2");
+    // An admission in flight must fail when its newcomer has stopped.
+    let before = roster_revision(&world);
+    stop(&mut world.instances[1]);
+    assert_ne!(roster_revision(&world), before);
+    world.instances[1].restart().expect("it starts");
+    until_awaited(&world, 1, "127.0.0.2");
+    world.until(1, |_| world.ask(1, &["status"]).contains("failover is suspended for"));
+    world.until(1, |_| world.ask(1, &["readiness"]).contains("waits for former instances"));
     produce(world.client(1), "served", 9).await;
     assert_eq!(world.ask(1, &["fleet", "forget"]), "the fleet no longer waits for 127.0.0.2\n");
     until_armed(&world, &[1]);

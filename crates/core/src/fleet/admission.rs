@@ -53,8 +53,12 @@ impl Admission {
             self.registered.iter().filter(|peer| peer.failsafe_timeout.is_some()).count() == instances;
         let is_lost = stored.version < self.roster.version && !self.roster.is_empty();
         // Another etcd uses the same revisions again.
-        if basis != self.basis || is_lost != self.is_lost || (!is_lost && *stored != self.roster) {
-            (self.basis, self.change, self.waits_until) = (basis, None, None);
+        let is_replaced = is_lost != self.is_lost || (!is_lost && *stored != self.roster);
+        if is_replaced || basis.registration != self.basis.registration || (is_lost && basis != self.basis) {
+            self.waits_until = None;
+        }
+        if is_replaced || basis != self.basis {
+            (self.basis, self.change) = (basis, None);
         }
         self.is_unsure = is_lost && (self.is_unsure || !has_permit && !self.is_lost);
         self.is_lost = is_lost;

@@ -95,3 +95,14 @@ fn a_member_on_a_restored_etcd_admits_the_instance_that_has_the_newer_state() {
     assert_eq!(member.lease(), Lease::Expired);
     assert!(member.failsafe.change().is_some_and(|change| change.roster.has(PeerId(2))));
 }
+
+#[test]
+fn a_roster_that_is_written_again_does_not_restart_the_wait() {
+    let mut newcomer = first_of(&[2]);
+    let (mut view, now) = (newcomer.view().clone(), Now::from_secs(10));
+    view.basis.roster += 1;
+
+    newcomer.on_view(view, now, now);
+
+    assert_eq!(newcomer.failsafe.remaining(), Some(Now::from_secs(9)));
+}

@@ -8,8 +8,9 @@ use pointsman_core::{
     fleet::{PeerId, Roster},
     limits::FAILSAFE_TIMEOUT,
 };
+use std::time::Duration;
 
-/// How often a member tries to remove itself. Each failure is the success of another one.
+/// How often a process tries to edit the roster. Each failure is the success of another one.
 const ATTEMPTS: usize = 100;
 
 pub(super) fn key(space: &Space) -> String {
@@ -30,15 +31,34 @@ pub(super) fn replace(space: &Space, revision: u64, roster: &Roster) -> Txn {
 }
 
 /// Removes this process, which serves nobody any more. After the last member, newcomers lead at once.
+///
+/// One that is no member writes too, so that an admission in flight fails. Newcomers would wait for it otherwise.
 pub(super) async fn leave(space: &Space, own: PeerId) -> Result<(), Fault> {
-    for _ in 0..ATTEMPTS {
-        let found: Found = space.client.call(&read(&key(space))).await?;
-        let (mut roster, revision) = parse(found.kvs.first());
-        if !roster.has(own) {
-            break;
+    update(space, |roster| roster.members.retain(|member| member.id != own)).await
+}
+
+/// Notes that unknown members may serve for so long, unless this etcd has had members.
+pub(super) async fn mark_lost(space: &Space, timeout: Duration) -> Result<(), Fault> {
+    update(space, |roster| {
+        if *roster == Roster::default() {
+            *roster = Roster::lost(timeout);
         }
-        roster.members.retain(|member| member.id != own);
-        space.client.call::<TxnAnswer>(&(&replace(space, revision, &roster)).into()).await?;
+    })
+    .await
+}
+
+async fn update(space: &Space, edit: impl Fn(&mut Roster)) -> Result<(), Fault> {
+    for _ in 0..ATTEMPTS {
+        let (mut roster, revision) = load(space).await?;
+        edit(&mut roster);
+        if space.client.call::<TxnAnswer>(&(&replace(space, revision, &roster)).into()).await?.succeeded {
+            return Ok(());
+        }
     }
-    Ok(())
+    Err(Fault::Refused("the fleet changed each time while it was read".into()))
+}
+
+async fn load(space: &Space) -> Result<(Roster, u64), Fault> {
+    let found: Found = space.client.call(&read(&key(space))).await?;
+    Ok(parse(found.kvs.first()))
 }

@@ -17,7 +17,7 @@ use super::{
 use crate::clock::Clock;
 use pointsman_core::{
     Now,
-    fleet::{Basis, Leader, Peer, Report, Roster, RosterChange, View},
+    fleet::{Basis, Leader, Peer, Report, RosterChange, View},
     limits::ETCD_RENEWAL,
 };
 use serde_json::Value;
@@ -240,8 +240,7 @@ impl Rounds {
     /// If there is no roster, notes that a fleet like this instance has had one.
     pub(super) async fn mark_roster_lost(&self) -> Result<(), Fault> {
         let Some(timeout) = self.peer.as_ref().and_then(|peer| peer.failsafe_timeout) else { return Ok(()) };
-        let Txn { conditions, then } = roster::replace(&self.space, 0, &Roster::lost(timeout));
-        self.txn(conditions, then).await.map(drop)
+        roster::mark_lost(&self.space, timeout).await
     }
 
     /// Takes the leader's key or gives it back. Returns whether it has tried either.
@@ -270,12 +269,15 @@ impl Rounds {
     }
 
     /// Leaves the fleet. The lease is not revoked, so that the others can still read the last facts. If this fails, the lease ends the keys.
-    pub(super) async fn leave(&self) {
-        if !self.lease.is_empty() && self.delete_own(&self.space.leader()).await.is_ok() {
-            drop(self.delete_own(&self.key()).await);
-            if let Some(peer) = &self.peer {
-                drop(roster::leave(&self.space, peer.id).await);
-            }
+    /// Returns whether etcd has confirmed everything.
+    pub(super) async fn leave(&self) -> bool {
+        if self.lease.is_empty() || self.delete_own(&self.space.leader()).await.is_err() {
+            return false;
+        }
+        let is_deleted = self.delete_own(&self.key()).await.is_ok();
+        match &self.peer {
+            Some(peer) => roster::leave(&self.space, peer.id).await.is_ok() && is_deleted,
+            None => is_deleted,
         }
     }
 }
