@@ -2,6 +2,7 @@
 
 use super::{
     one_log::{Following, until_committed},
+    store::assert_refused,
     *,
 };
 use tokio::io::AsyncWriteExt;
@@ -34,6 +35,13 @@ fn until_awaited(world: &World, number: usize, name: &str) {
 fn roster_revision(world: &World) -> Value {
     let found = world.etcd[0].call("/v3/kv/range", &json!({ "key": encoded("/pointsman/fleet/roster") }));
     found.expect("read")["kvs"][0]["mod_revision"].take()
+}
+
+fn has_format(world: &World, format: u8) -> bool {
+    let range = json!({ "key": encoded("/pointsman/chunks/"), "range_end": encoded("/pointsman/chunks0") });
+    // These 12 bytes have no padding in base64.
+    let head = encoded(&format!("{{\"format\":{format},"));
+    world.etcd[0].call("/v3/kv/range", &range).expect("read").to_string().contains(&head)
 }
 
 fn stop(instance: &mut Instance) {
@@ -159,4 +167,22 @@ async fn peers_are_turned_on_one_by_one_keep_their_port_and_refuse_strangers() {
     world.etcd[0].pause();
     until_lease(&world, &[0], "failsafe");
     produce(world.client(0), "alone", 9).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn members_lock_out_old_releases_and_single_instances() {
+    let Some(mut world) = World::new("members_lock_out_old_releases_and_single").await else { return };
+    world.add(1, PEERS, "");
+    until_armed(&world, &[0]);
+    assert!(has_format(&world, 8));
+    world.instances[0].process.pause();
+
+    world.spawn("", |text| text.replace(", fleet: { instance: 127.0.0.3,  }", ""));
+
+    assert_refused(&mut world.instances[1], "a fleet that may serve without etcd");
+    // A rollback begins with one instance without `peer_listen`.
+    world.instances[0].process.resume();
+    world.add(1, FENCE, "");
+    world.until(0, |_| has_format(&world, 1));
 }

@@ -66,7 +66,7 @@ async fn no_instance_starts_on_an_older_a_newer_or_a_damaged_state_and_none_over
     }
 }
 
-fn assert_refused(instance: &mut Instance, expected: &str) {
+pub(super) fn assert_refused(instance: &mut Instance, expected: &str) {
     let exit = block_in_place(|| instance.process.wait_exit(LIMIT)).expect("it ends");
     assert!(exit.code() == Some(1) && instance.log().contains(expected), "{exit}: {}", instance.log());
 }

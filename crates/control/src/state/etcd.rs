@@ -64,6 +64,11 @@ impl EtcdStore {
     pub async fn open(etcd: &EtcdConfig, config: &Config) -> Result<Self, StateError> {
         let store = Self::shared(etcd, config);
         claim::measure_lease(&store.space.client).await.map_err(|fault| store.error(fault.into()))?;
+        let members =
+            fleet::roster::holders(&store.space).await.map_err(|fault| store.error(fault.into()))?;
+        if let Some(members) = members {
+            return Err(store.error(EtcdProblem::InUse(members)));
+        }
         let crash_wait = store.space.client.crash_wait();
         let patience = Instant::now() + crash_wait;
         loop {

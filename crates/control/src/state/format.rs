@@ -28,6 +28,9 @@ use std::{collections::BTreeMap, sync::Arc};
 /// The newest format that this release reads.
 pub(super) const NEWEST: u64 = 8;
 
+/// Every release that reads this format obeys the roster. etcd has at least this one while the roster has members.
+pub(super) const GUARDED: u64 = 8;
+
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

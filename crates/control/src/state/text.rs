@@ -1,6 +1,10 @@
 //! The state as text, which every store keeps: JSON with a format number and a checksum.
 
-use super::{State, format::NEWEST, routing::StoredRouting};
+use super::{
+    State,
+    format::{GUARDED, NEWEST},
+    routing::StoredRouting,
+};
 use serde::Deserialize;
 use std::{collections::BTreeMap, io, sync::Arc};
 use uuid::Uuid;
@@ -101,6 +105,20 @@ fn text(state: &State) -> io::Result<String> {
         format!("\n\"routing\":{},\n", serde_json::json!([routing, digest(&routing)]))
     };
     Ok(format!("{{\"format\":{format},\"checksum\":\"{}\",{routing}{BODY}{body}}}\n", digest(&body)))
+}
+
+/// Raises the format of an encoded state, so that releases without a roster refuse it.
+pub(crate) fn guard(text: String) -> String {
+    match text.split_once(',') {
+        Some((_, rest)) if !is_guarded(&text) => format!("{{\"format\":{GUARDED},{rest}"),
+        _ => text,
+    }
+}
+
+/// Whether they refuse this text.
+pub(crate) fn is_guarded(text: &str) -> bool {
+    let format = text.strip_prefix("{\"format\":").and_then(|rest| rest.split_once(','));
+    format.is_some_and(|(format, _)| format.parse().is_ok_and(|format: u64| format >= GUARDED))
 }
 
 /// A shortened SHA-1, against damage but not against forgery.

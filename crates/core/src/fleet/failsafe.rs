@@ -27,6 +27,8 @@ const RETRY: Duration = Duration::from_millis(75);
 #[derive(Debug, Clone, Default)]
 pub struct Failsafe {
     pub(super) admission: Admission,
+    /// As in the last view.
+    pub(super) admits_old_releases: bool,
     now: Now,
     /// The renewal before the last view, with the generation in use since; `None`: that view gave no permit.
     renewed: Option<(Now, u64)>,
@@ -58,6 +60,7 @@ impl Failsafe {
     /// Whether this instance would serve without etcd if all members vouched.
     pub fn is_armed(&self) -> bool {
         self.admission.is_closed()
+            && !self.admits_old_releases
             && self.needed().roster == self.roster().version
             && self.now < self.deadline()
     }

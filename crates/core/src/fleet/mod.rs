@@ -61,6 +61,8 @@ pub struct View {
     pub roster: Roster,
     /// The revisions that a change of it depends on.
     pub basis: Basis,
+    /// A release that ignores the roster could start on the stored state, and lead.
+    pub admits_old_releases: bool,
 }
 
 /// The holder of the leader's key.
@@ -230,6 +232,7 @@ impl Member {
         // An instance with an older state admits others too: only a member can store the newer one.
         self.failsafe
             .on_view(serves.then_some((renewed, self.newest)), is_admitted && now >= self.quiet_until);
+        self.failsafe.admits_old_releases = view.admits_old_releases;
         // So slots and partitions stay where they are while the instances register again one by one.
         for (name, report) in std::mem::take(&mut self.view.instances) {
             if self.failsafe.has_promised(&report) {

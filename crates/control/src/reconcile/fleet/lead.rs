@@ -99,7 +99,13 @@ impl Reconciler {
         let Some(leading) = &mut fleet.leading else { return };
         (leading.has_changes, leading.proposal, fleet.proposed) = (false, Some(snapshot), self.generation);
         leading.deadline = self.around.clock.now() + PROPOSAL_WAIT;
-        fleet.link.propose(Proposal { state, after: fleet.revision.clone(), election: leading.election });
+        let is_guarded = !fleet.member.failsafe.roster().is_empty();
+        fleet.link.propose(Proposal {
+            state,
+            after: fleet.revision.clone(),
+            election: leading.election,
+            is_guarded,
+        });
     }
 
     /// etcd has a newer state: this instance's proposal, or one to adopt.

@@ -165,7 +165,12 @@ impl Reconciler {
         fleet.relay.note_view(fleet.member.view(), &view, now);
         fleet.announce(&view, revision);
         fleet.routing.note_view(fleet.member.view(), &view, now);
+        let was_empty = fleet.member.failsafe.roster().is_empty();
         fleet.member.on_view(view, renewed, Clock::boot_time());
+        if let Some(leading) = &mut fleet.leading {
+            // The format of the state depends on it.
+            leading.has_changes |= fleet.member.failsafe.roster().is_empty() != was_empty;
+        }
         fleet.update_peers();
         fleet.figures.problem = None;
         let is_replaced = std::mem::replace(&mut fleet.revision, stored.revision) != fleet.revision;

@@ -242,7 +242,12 @@ impl Reconciler {
         let fleet = self.fleet.as_mut()?;
         fleet.proposed = state.generation;
         fleet.routing.proposed = (state.generation, self.around.clock.now() + ROUTING_STEP_WAIT);
-        fleet.link.propose(Proposal { state, after: fleet.revision.clone(), election });
+        fleet.link.propose(Proposal {
+            state,
+            after: fleet.revision.clone(),
+            election,
+            is_guarded: !fleet.member.failsafe.roster().is_empty(),
+        });
         Some(())
     }
 }

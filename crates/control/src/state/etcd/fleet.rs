@@ -12,7 +12,7 @@
 
 mod batches;
 mod facts;
-mod roster;
+pub(super) mod roster;
 mod round;
 
 pub(crate) use batches::{Batch, Batches, Journals};
@@ -88,6 +88,8 @@ pub(crate) struct Reading {
 pub(crate) struct Stored {
     pub(crate) state: Arc<State>,
     pub(crate) revision: String,
+    /// As [`View::admits_old_releases`].
+    admits_old_releases: bool,
 }
 
 /// A state that the leader wants to store. That succeeds only if it still leads, and the state of `after` is still there.
@@ -96,6 +98,8 @@ pub(crate) struct Proposal {
     pub(crate) state: State,
     pub(crate) after: String,
     pub(crate) election: u64,
+    /// The roster has members, so releases that ignore it must refuse the state.
+    pub(crate) is_guarded: bool,
 }
 
 /// What the next round writes.
@@ -186,7 +190,8 @@ impl Joined {
         if self.is_empty() {
             // The instances that wrote the copy may still serve, and not reach this etcd.
             self.rounds.mark_roster_lost().await.map_err(|fault| start_error(&self.rounds, fault.into()))?;
-            let proposal = Proposal { state, after: wire::ABSENT.into(), election: NO_ELECTION };
+            let is_guarded = self.peers.as_ref().is_some_and(|peers| peers.own().failsafe_timeout.is_some());
+            let proposal = Proposal { state, after: wire::ABSENT.into(), election: NO_ELECTION, is_guarded };
             let stored = write(&self.rounds.space, Arc::new(proposal)).await;
             self.read_again().await?;
             let Err(why) = stored else { return Ok(()) };
@@ -369,6 +374,7 @@ async fn write(space: &Space, proposal: Arc<Proposal>) -> Result<(), String> {
     let copy = proposal.clone();
     let text = spawn_blocking(move || text::encode(&copy.state, MAX_STATE)).await;
     let text = text.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    let text = if proposal.is_guarded { text::guard(text) } else { text };
     let claim = Claim::of_election(proposal.election);
     space.resume(claim, &proposal.after).await.map_err(|fault| fault.to_string())?;
     space.store(&proposal.state, &text).await

@@ -106,3 +106,13 @@ fn a_roster_that_is_written_again_does_not_restart_the_wait() {
 
     assert_eq!(newcomer.failsafe.remaining(), Some(Now::from_secs(9)));
 }
+
+#[test]
+fn a_member_does_not_ask_while_an_old_release_could_lead() {
+    let mut member = first_of(&[0, 1]);
+    member.on_view(View { admits_old_releases: true, ..member.view().clone() }, Now::ZERO, Now::ZERO);
+
+    member.tick(Now::from_secs(1));
+
+    assert_eq!(member.failsafe.ask(), None);
+}

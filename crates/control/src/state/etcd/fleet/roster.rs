@@ -37,6 +37,15 @@ pub(super) async fn leave(space: &Space, own: PeerId) -> Result<(), Fault> {
     update(space, |roster| roster.members.retain(|member| member.id != own)).await
 }
 
+/// The members in words, for a process outside of the fleet; `None`: there are none.
+pub(in super::super) async fn holders(space: &Space) -> Result<Option<String>, Fault> {
+    let words = format!(
+        "a fleet that may serve without etcd (if all of it has ended, delete the key {})",
+        key(space)
+    );
+    Ok((!load(space).await?.0.is_empty()).then_some(words))
+}
+
 /// Notes that unknown members may serve for so long, unless this etcd has had members.
 pub(super) async fn mark_lost(space: &Space, timeout: Duration) -> Result<(), Fault> {
     update(space, |roster| {

@@ -14,7 +14,7 @@ use super::{
     facts::Facts,
     roster,
 };
-use crate::clock::Clock;
+use crate::{clock::Clock, state::text::is_guarded};
 use pointsman_core::{
     Now,
     fleet::{Basis, Leader, Peer, Report, RosterChange, View},
@@ -196,14 +196,16 @@ impl Rounds {
             return Err(EtcdProblem::InUse(alone.instance));
         }
         let Some(root) = root else {
-            self.stored = Stored { state: Arc::default(), revision: ABSENT.into() };
+            self.stored = Stored { revision: ABSENT.into(), ..Stored::default() };
             return Ok(true);
         };
         if root.mod_revision != self.stored.revision {
             let Some(text) = self.space.text(root, &mut self.chunks).await? else { return Ok(false) };
+            let admits_old_releases = !is_guarded(&text);
             let state = spawn_blocking(move || decode(&text)).await;
             let state = state.map_err(|error| EtcdProblem::Unreadable(error.to_string()))??;
-            self.stored = Stored { state: Arc::new(state), revision: root.mod_revision.clone() };
+            self.stored =
+                Stored { state: Arc::new(state), revision: root.mod_revision.clone(), admits_old_releases };
         }
         Ok(true)
     }
@@ -211,6 +213,7 @@ impl Rounds {
     fn view(&self, leader: Option<&Entry>, instances: &[Entry], roster: Option<&Entry>) -> View {
         let above = self.space.instances();
         let mut view = View { generation: self.stored.state.generation, ..View::default() };
+        view.admits_old_releases = self.stored.admits_old_releases;
         (view.roster, view.basis.roster) = roster::parse(roster);
         for entry in instances.iter().filter(|entry| !entry.lease.is_empty()) {
             let key = entry.key().unwrap_or_default();
