@@ -44,6 +44,17 @@ fn has_format(world: &World, format: u8) -> bool {
     world.etcd[0].call("/v3/kv/range", &range).expect("read").to_string().contains(&head)
 }
 
+async fn until_beacon(cluster: &Cluster) {
+    let (admin, mut polls) =
+        (Admin::new(ClientConfig::new(cluster.bootstrap().split(','))), interval(Duration::from_millis(100)));
+    let found = async {
+        while admin.read_partition("__pointsman-main-instances", 0).await.unwrap_or_default().is_empty() {
+            polls.tick().await;
+        }
+    };
+    timeout(LIMIT, found).await.expect("a beacon");
+}
+
 fn stop(instance: &mut Instance) {
     instance.process.terminate();
     assert!(block_in_place(|| instance.process.wait_exit(LIMIT)).expect("it ends").success());
@@ -185,4 +196,44 @@ async fn members_lock_out_old_releases_and_single_instances() {
     world.instances[0].process.resume();
     world.add(1, FENCE, "");
     world.until(0, |_| has_format(&world, 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn no_newcomer_starts_on_another_etcd_until_the_members_have_stopped() {
+    let Some(mut world) = World::new("no_newcomer_starts_on_another_etcd_until").await else { return };
+    let other = block_in_place(|| etcd_or_skip("a second etcd")).expect("as the first");
+    world.add(1, PEERS, "");
+    world.switch(0, "secondary");
+    until_armed(&world, &[0]);
+    world.etcd = [other];
+    until_lease(&world, &[0], "failsafe");
+    until_beacon(&world.primary).await;
+    until_beacon(&world.secondary).await;
+
+    world.spawn(PEERS, |text| text);
+
+    assert_refused(&mut world.instances[1], "\"127.0.0.2\" serves without etcd");
+    produce(world.client(0), "served", 9).await;
+    stop(&mut world.instances[0]);
+    world.instances[1].restart().expect("it starts");
+    until_armed(&world, &[1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn nobody_waits_for_members_that_all_stopped_without_etcd() {
+    let Some(mut world) = World::new("nobody_waits_for_members_that_all_stopped").await else { return };
+    world.add(2, PEERS, "");
+    until_armed(&world, &[0, 1]);
+    world.etcd[0].kill();
+    world.instances.iter_mut().for_each(|instance| instance.process.terminate());
+    for instance in &mut world.instances {
+        block_in_place(|| instance.process.wait_exit(LIMIT)).expect("it ends");
+    }
+    block_in_place(|| world.etcd[0].restart()).expect("it starts");
+
+    world.spawn(PEERS, |text| text);
+
+    until_armed(&world, &[2]);
 }

@@ -39,6 +39,8 @@ type Deliver = Arc<dyn Fn(PeerId, PeerNews) + Send + Sync>;
 pub(crate) enum PeerNews {
     /// It has completed a handshake.
     Alive,
+    /// A beacon says that it has stopped.
+    Ended,
     /// Its message. The permit bounds the messages that wait for the reconcile loop.
     Message(Message, OwnedSemaphorePermit),
 }

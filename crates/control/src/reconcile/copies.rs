@@ -153,13 +153,7 @@ pub(super) async fn read(
     topic: &Arc<str>,
     dialer: &Dialer,
 ) -> Result<Option<State>, ReadError> {
-    let tasks = Tasks::default();
-    let discovering = tasks.stop.clone().drop_guard();
-    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
-    // An empty list is reported below.
-    let _ = timeout(COPY_TIMEOUT, source.wait_for(|servers| !servers.is_empty())).await;
-    let servers = source.borrow().clone();
-    drop(discovering);
+    let servers = discover(cluster).await;
     let dialer = dialer.of(&cluster.name);
     let text = match Partition::open(&dialer, &servers, topic).await {
         Ok(Some(mut partition)) => partition.read_copy().await,
@@ -169,6 +163,15 @@ pub(super) async fn read(
     };
     let text = text.map_err(|error| ReadError::Silent(error.to_string()))?;
     text.map(|text| decode(&text, topic)).transpose().map_err(ReadError::Unusable)
+}
+
+/// The bootstrap servers of a cluster, or none if their source is silent.
+pub(super) async fn discover(cluster: &ClusterConfig) -> Vec<Address> {
+    let tasks = Tasks::default();
+    let _discovering = tasks.stop.clone().drop_guard();
+    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
+    let _ = timeout(COPY_TIMEOUT, source.wait_for(|servers| !servers.is_empty())).await;
+    source.borrow().to_vec()
 }
 
 fn decode(copy: &[u8], topic: &str) -> Result<State, String> {

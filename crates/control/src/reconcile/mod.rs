@@ -4,6 +4,7 @@
 //! and stores the state. It never waits for anything: slow work runs in other tasks, which report back with an event.
 
 mod actions;
+mod beacons;
 mod catch_up;
 mod chain;
 mod chain_logs;
@@ -206,8 +207,11 @@ pub async fn start(mut startup: Startup) -> Result<ControlPlane, StartError> {
     {
         let (name, listener) = (state::instance_name(&startup.config), startup.peer_listener.take());
         let peers = Peers::bind(&name, (&startup.config, etcd), listener).await.map_err(StartError::Peers)?;
+        let places = if peers.is_some() { beacons::places(&startup.config) } else { Vec::new() };
+        let sightings = beacons::Sightings::new(places, &startup.dialer).await;
         let mut joined =
             Box::pin(Joined::new(etcd, &startup.config, peers)).await.map_err(StartError::State)?;
+        Box::pin(sightings.check(&mut joined)).await.map_err(StartError::State)?;
         let unchecked = Box::pin(seed_from_copies(&mut joined, &startup.config, &startup.dialer)).await?;
         one_log::check_others(&startup.config, &joined.first.view).map_err(StartError::OneLog)?;
         let state = one_log::restore(

@@ -1,5 +1,6 @@
 //! What the reconcile loop keeps of its peers. `fleet/failsafe.rs` has what it does with their messages.
 
+use super::beacons::Duty;
 use crate::{
     peers::Messenger,
     state::{Batch, Batches, Journals},
@@ -10,6 +11,7 @@ use pointsman_core::{
     limits::PEER_QUEUE,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::sync::watch;
 
 /// Least time between two pulls of facts.
 const PULL_GAP: Duration = Duration::from_millis(50);
@@ -20,6 +22,7 @@ const CURSORS: usize = 1_024;
 
 pub(super) struct Peering {
     pub(super) messenger: Messenger,
+    pub(super) duty: watch::Sender<Duty>,
     batches: Batches,
     /// The number of the next batch of each process, and when its last one came.
     cursors: BTreeMap<PeerId, (u64, Now)>,
@@ -32,8 +35,8 @@ pub(super) struct Peering {
 
 impl Peering {
     pub(super) fn new(messenger: Messenger, batches: Batches) -> Self {
-        let (cursors, pulled, pull_at, clusters) = Default::default();
-        Self { messenger, batches, cursors, pulled, pull_at, clusters }
+        let (cursors, pulled, pull_at, clusters, duty) = Default::default();
+        Self { messenger, duty, batches, cursors, pulled, pull_at, clusters }
     }
 
     /// Notes a batch. Returns false if it has come the other way already.

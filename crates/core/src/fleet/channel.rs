@@ -58,7 +58,8 @@ impl Message {
 }
 
 impl Versions {
-    pub(super) fn cover(self, needed: Self) -> bool {
+    /// Whether neither is older than what is needed.
+    pub fn cover(self, needed: Self) -> bool {
         self.roster >= needed.roster && self.generation >= needed.generation
     }
 }

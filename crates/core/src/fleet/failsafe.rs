@@ -102,6 +102,11 @@ impl Failsafe {
         self.admission.on_alive(id, self.now);
     }
 
+    /// A member has stopped, and its goodbye has not arrived.
+    pub fn on_ended(&mut self, id: PeerId) {
+        self.admission.departed.insert(id);
+    }
+
     /// The ask for all [`others`](Self::others), if one is due.
     pub fn ask(&mut self) -> Option<Ask> {
         let (own, (renewed, generation)) = (self.admission.own.as_ref()?.id, self.renewed?);

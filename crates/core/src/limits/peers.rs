@@ -21,3 +21,13 @@ pub const FAILSAFE_DOUBT: Duration = Duration::from_millis(700);
 pub const FAILSAFE_GRACE: Duration = Duration::from_secs(5);
 /// The default of `state.fleet.failsafe_timeout`.
 pub const FAILSAFE_TIMEOUT: Duration = Duration::from_secs(3_600);
+/// Pause between two beacons of a member without etcd.
+pub const BEACON_INTERVAL: Duration = Duration::from_secs(1);
+/// A member without a beacon for so long has crashed. With a silent cluster they are 4 s apart, so two may be missing.
+pub const BEACON_SILENCE: Duration = Duration::from_secs(10);
+/// How long a start beside a leader waits for further clusters when one has answered. At a takeover clients wait meanwhile.
+pub const BEACON_GRACE: Duration = Duration::from_millis(250);
+/// Older beacons delay no start. The clocks of instances must differ by less.
+pub const BEACON_AGE: Duration = Duration::from_secs(3_600);
+/// Beacons that are read on each cluster, with one request each. So many instances can record their stop at the same moment.
+pub const BEACONS: i64 = 16;

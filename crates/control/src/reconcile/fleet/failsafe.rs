@@ -1,10 +1,18 @@
 //! The reconcile loop and its peers: vouches and facts while etcd is lost, and hints that save a poll.
 
-use super::super::{membership::Fleet, reconciler::Reconciler};
+use super::super::{
+    beacons::{self, Beacon, Duty},
+    membership::Fleet,
+    reconciler::Reconciler,
+};
 use crate::{clock::Clock, peers::PeerNews, state::Batch};
 use pointsman_core::{
     Now,
-    fleet::{PeerId, View, channel::Message, facts::Fact},
+    fleet::{
+        Lease, PeerId, View,
+        channel::{Message, Versions},
+        facts::Fact,
+    },
 };
 use std::sync::Arc;
 
@@ -14,7 +22,11 @@ impl Reconciler {
         let Some(peering) = &mut fleet.peering else { return };
         fleet.member.tick(Clock::boot_time());
         let failsafe = &mut fleet.member.failsafe;
-        let PeerNews::Message(message, _room) = news else { return failsafe.on_alive(from) };
+        let (message, _room) = match news {
+            PeerNews::Message(message, room) => (message, room),
+            PeerNews::Alive => return failsafe.on_alive(from),
+            PeerNews::Ended => return failsafe.on_ended(from),
+        };
         match message {
             Message::Ask(ask) => {
                 if failsafe.vouch(from, ask) {
@@ -68,6 +80,50 @@ impl Reconciler {
         let Some(peering) = &fleet.peering else { return };
         fleet.permit.set(Now::ZERO, true, Clock::boot_time);
         peering.leave(&fleet.member.failsafe, &fleet.journals);
+        self.update_beacons(true);
+    }
+
+    pub(super) fn start_beacons(&self) {
+        let Some(fleet) = &self.fleet else { return };
+        let Some(peering) = &fleet.peering else { return };
+        let (duties, left) = (peering.duty.subscribe(), fleet.link.left.clone());
+        // Not ended by the token: the last beacon follows the goodbye.
+        self.around.tasks.tracker.spawn(beacons::run(
+            duties,
+            left,
+            self.around.dialer.clone(),
+            self.events.clone(),
+        ));
+    }
+
+    pub(super) fn update_beacons(&self, has_ended: bool) {
+        let Some(fleet) = &self.fleet else { return };
+        let Some(peering) = &fleet.peering else { return };
+        let (member, failsafe, own) = (&fleet.member, &fleet.member.failsafe, peering.messenger.peers.own());
+        let places = || {
+            let mut all = beacons::places(&self.config);
+            for place in &mut all {
+                let known = self.clusters.iter().find(|of| of.config.name == place.cluster.name);
+                place.servers = known.map(|of| of.shared.bootstrap.clone()).unwrap_or_default();
+            }
+            all
+        };
+        let write = |serves: Option<Versions>| {
+            let departed =
+                failsafe.roster().members.iter().map(|of| of.id).filter(|id| failsafe.has_departed(*id));
+            let ended = departed.chain(has_ended.then_some(own.id)).collect();
+            Duty::Write(Beacon { instance: own.name.clone(), at_ms: 0, serves, ended }, places())
+        };
+        let duty = if has_ended && own.failsafe_timeout.is_some() {
+            write(None)
+        } else if (member.lease() == Lease::Failsafe || member.is_cut_off()) && failsafe.is_armed() {
+            write(Some(Versions { roster: failsafe.roster().version, generation: fleet.state.generation }))
+        } else if fleet.figures.awaits_members && !failsafe.roster().has(own.id) {
+            Duty::Await(failsafe.others().map(|of| of.id).collect(), places())
+        } else {
+            Duty::Idle
+        };
+        peering.duty.send_if_modified(|old| std::mem::replace(old, duty) != *old);
     }
 
     /// Ends the wait for former members, and returns their names.

@@ -110,6 +110,7 @@ impl Reconciler {
             figures: Figures::default(),
         }));
         self.chains.iter_mut().for_each(|chain| fleet.add_chain(chain, self.around.clock.now()));
+        self.start_beacons();
         self.adopt_decisions();
         self.on_reading(first);
         permit
@@ -242,6 +243,7 @@ impl Reconciler {
             self.step_down();
         }
         self.contact_peers();
+        self.update_beacons(false);
         self.update_lease();
         self.end_drains();
         (0..self.chains.len()).for_each(|at| self.count_votes(at));

@@ -26,6 +26,8 @@ pub enum EtcdProblem {
     InUse(String),
     /// Another instance of the fleet has this name.
     NameTaken(String),
+    /// The instance with this name serves without etcd, and has a newer state or roster.
+    Outdated(String),
 }
 
 impl fmt::Display for EtcdError {
@@ -55,6 +57,11 @@ impl fmt::Display for EtcdError {
                 f,
                 "the fleet in etcd under {prefix} already has an instance with the name {name}. End that one first, or give this one \
                  another `state.fleet.instance`"
+            ),
+            EtcdProblem::Outdated(name) => write!(
+                f,
+                "the state in etcd under {prefix} is older than the one with which instance {name:?} serves without etcd, so two \
+                 clusters could take writes. Let the running instances reach this etcd, or stop them first"
             ),
             EtcdProblem::InUse(holder) => write!(
                 f,

@@ -123,6 +123,8 @@ pub(crate) struct Joined {
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) batches: Batches,
+    /// Becomes true when etcd knows that this process has stopped.
+    pub(crate) left: watch::Receiver<bool>,
     announced: watch::Sender<u64>,
     journals: watch::Sender<Journals>,
     outbox: watch::Sender<Outbox>,
@@ -174,7 +176,7 @@ impl Joined {
     }
 
     /// Replaces the first reading, and keeps its facts: they are delivered only once.
-    async fn read_again(&mut self) -> Result<(), StateError> {
+    pub(crate) async fn read_again(&mut self) -> Result<(), StateError> {
         let mut next = first_reading(&mut self.rounds).await?;
         self.first.facts.append(&mut next.facts);
         self.first = Reading { facts: std::mem::take(&mut self.first.facts), ..next };
@@ -205,6 +207,12 @@ impl Joined {
         Ok(())
     }
 
+    /// Leaves the fleet, and returns the error of the start.
+    pub(crate) async fn refuse(&self, problem: EtcdProblem) -> StateError {
+        self.rounds.leave().await;
+        start_error(&self.rounds, problem)
+    }
+
     pub(crate) fn name(&self) -> &Arc<str> {
         &self.rounds.name
     }
@@ -218,7 +226,8 @@ impl Joined {
         let wake = Arc::new(Notify::new());
         tasks.spawn(watch_keys(rounds.space.clone(), wake.clone()));
         let ((announced, revisions), batches) = (watch::channel(0), rounds.facts.batches.clone());
-        let link = Link { batches, announced, journals, outbox, proposals, wake: wake.clone() };
+        let (has_left, left) = watch::channel(false);
+        let link = Link { batches, left, announced, journals, outbox, proposals, wake: wake.clone() };
         // Not ended by the token: the last state and the last facts are written before the instance leaves.
         let writer = tasks.tracker.spawn(store(rounds.space.clone(), proposed, wake.clone(), report.clone()));
         tasks.tracker.spawn(async move {
@@ -226,7 +235,7 @@ impl Joined {
                 lost.send_replace(Some(by));
             }
             drop(writer.await);
-            drop(timeout(ETCD_TIMEOUT, rounds.leave()).await);
+            has_left.send_replace(timeout(ETCD_TIMEOUT, rounds.leave()).await == Ok(true));
         });
         (link, first)
     }
@@ -333,7 +342,7 @@ async fn make_rounds(
             Err(_) if begun < *contested.get_or_insert(begun) + rounds.space.client.crash_wait() => {
                 report(News::Contested);
             }
-            Err(EtcdProblem::InUse(holder)) => return Some(holder),
+            Err(EtcdProblem::InUse(holder) | EtcdProblem::Outdated(holder)) => return Some(holder),
             Err(EtcdProblem::NameTaken(name)) => {
                 return Some(format!("another instance with the name {name}"));
             }
