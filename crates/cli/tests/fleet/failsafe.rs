@@ -5,6 +5,12 @@ use super::{
     store::assert_refused,
     *,
 };
+use crate::support::{
+    raw::Raw,
+    transactions::{VERSIONS, Writer},
+};
+use pointsman_testkit::process::{Process, wait_for};
+use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
 
 const PEERS: &str = "on_state_loss: fence, peer_listen: 'HOST:0'";
@@ -236,4 +242,40 @@ async fn nobody_waits_for_members_that_all_stopped_without_etcd() {
     world.spawn(PEERS, |text| text);
 
     until_armed(&world, &[2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_switch_that_waits_for_transactions_holds_none_without_etcd() {
+    let Some(mut world) = World::new("a_switch_that_waits_for_transactions_holds").await else { return };
+    for number in 0..2 {
+        world.spawn(PEERS, |text| text.replace("consumer_drain: 20s", "transaction_wait: 30s") + ONE_LOG);
+        world.until_active(number, "primary");
+    }
+    until_armed(&world, &[0, 1]);
+    let client = Raw::roaming((0..2).map(|number| (host(number), world.ports[0]).into()).collect());
+    let mut writer = Writer::new(client, "payments", VERSIONS[0]);
+    assert_eq!(writer.send(TOPIC, "open"), 0);
+    let mut command = Command::new(BINARY);
+    command.args(["switch", "--to", "secondary", "--admin", &world.instances[0].admin.to_string()]);
+    let mut switch =
+        Process::spawn("switch", command.stdout(Stdio::null()).stderr(Stdio::null())).expect("it starts");
+    let waiting = || {
+        if !switch.is_alive() {
+            switch = Process::spawn("switch", &mut command)?;
+        }
+        let other =
+            world.instances.iter().map(Instance::log).find(|log| !log.contains("the switch waits for"));
+        other.map_or(Ok(()), Err)
+    };
+    block_in_place(|| wait_for(LIMIT, waiting)).unwrap_or_else(|log| panic!("{log}"));
+
+    world.etcd[0].kill();
+
+    until_lease(&world, &[0, 1], "failsafe");
+    assert_eq!(writer.end(true), 0);
+    writer.transact("without", true);
+    block_in_place(|| world.etcd[0].restart()).expect("it starts");
+    (0..2).for_each(|number| drop(world.until_active(number, "secondary")));
+    writer.transact("after", true);
 }

@@ -22,6 +22,13 @@ impl Saved {
         own.unwrap_or_else(|| Self { active: self.active.clone(), since: self.since, ..Self::default() })
     }
 
+    /// What peers serve with while a planned switch waits for transactions and etcd is lost; `None`: it is not in that step. Later steps
+    /// cannot be suspended, because a leader relies on their confirmations.
+    pub fn without_parting(&self) -> Option<Self> {
+        let phases = self.phases.as_deref().filter(|of| of.parting.is_some() && of.settling.is_none())?;
+        Some(Self { phases: Some(Box::new(Phases { parting: None, ..phases.clone() })), ..self.clone() })
+    }
+
     /// What an instance serves with while it cannot reach etcd. A switch whose activation it has not read is suspended: the term before
     /// the fence goes on, as on instances that have not read the fence. A drain ends as at a restart.
     #[must_use]

@@ -58,7 +58,9 @@ impl Reconciler {
                         && (saved.active.is_some() || notes.may_resume)
                 }
             };
-            let saved = if is_alone { saved.without_etcd() } else { saved.clone() };
+            let suspended = saved.without_parting().filter(|_| fleet.member.lease() == Lease::Failsafe);
+            let saved =
+                if is_alone { saved.without_etcd() } else { suspended.unwrap_or_else(|| saved.clone()) };
             let point = chain.handover.point.generation;
             chain.adopt(&saved, stored, &self.clusters, now);
             if chain.handover.point.generation > point && !chain.replication.keeps_offsets() {

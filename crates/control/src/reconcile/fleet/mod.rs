@@ -299,7 +299,11 @@ impl Reconciler {
             ),
             Lease::Fenced => tracing::error!("{why}. Clients are refused until etcd answers"),
         }
-        if lease == Lease::ServingWithout || before == Lease::ServingWithout {
+        let is_parting = fleet.state.chains.values().any(|chain| chain.failover.without_parting().is_some());
+        if [before, lease]
+            .iter()
+            .any(|of| *of == Lease::ServingWithout || (*of == Lease::Failsafe && is_parting))
+        {
             self.adopt_decisions();
         }
     }
