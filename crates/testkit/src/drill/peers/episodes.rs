@@ -22,6 +22,8 @@ use std::{
 const LATENCY: Duration = Duration::from_millis(3);
 /// The last faults stay for so much longer. Default probes and a real etcd are slower than those of the simulator.
 const OVERTIME: Duration = Duration::from_secs(3);
+/// Seven scenes, and the three faults of [`kinds`]. Each episode adds one until all have been played.
+const KINDS: usize = 10;
 
 /// What an episode has done so far.
 struct Play<'a, 'b> {
@@ -38,21 +40,39 @@ struct Play<'a, 'b> {
 pub(super) fn play(stage: &mut Stage<'_>, seed: u64, count: usize) -> Result<(), String> {
     let (mut rng, clusters) = (Rng::new(seed), if stage.spec.setup.is_mesh { 4 } else { 2 });
     (0..=NEWCOMER).for_each(|number| stage.add_witness(number));
+    let mut covered = BTreeSet::new();
     for number in 1..=count {
         let active = stage.active(rng.below(stage.witnesses.len()))?;
-        let episode = Episode::draw(&mut rng, clusters, active, LATENCY);
+        let episode = loop {
+            let (episode, before) = (Episode::draw(&mut rng, clusters, active, LATENCY), covered.len());
+            covered.extend(kinds(&episode, active));
+            if covered.len() > before || before >= KINDS {
+                break episode;
+            }
+        };
         eprintln!("episode {number}: {:?}; {} is active", episode.scene, Node::Cluster(active));
         let (dropped, disturbed, terminated, commands) = Default::default();
         let mut play =
             Play { stage, standby: Node::Cluster(active ^ 1), dropped, disturbed, terminated, commands };
         play.run(&episode).map_err(|why| format!("episode {number}: {why}"))?;
     }
+    eprintln!("{} of {KINDS} kinds of faults: {covered:?}", covered.len());
     fleet::switch(
         stage.spec.binary,
         &[stage.instances[0].admin],
         &Node::Cluster(stage.active(0)? ^ 1).to_string(),
     )?;
     stage.wait_settled()
+}
+
+fn kinds(episode: &Episode, active: u8) -> Vec<String> {
+    let faults = episode.actions.iter().filter_map(|(_, action)| match action {
+        Action::Pause(_) => Some("Pause"),
+        Action::Crash(_) => Some("Crash"),
+        _ => None,
+    });
+    let faults = faults.chain(episode.cuts(active).then_some("LostCluster"));
+    faults.map(str::to_owned).chain([format!("{:?}", episode.scene)]).collect()
 }
 
 impl Play<'_, '_> {
