@@ -31,12 +31,14 @@ pub(super) struct Peering {
     pull_at: Now,
     /// By cluster: its healthy brokers at the last tick, and when peers may next hear of a failure.
     clusters: BTreeMap<Arc<str>, (usize, Now)>,
+    /// The clusters without quorum that the peers know of.
+    lost: Vec<Arc<str>>,
 }
 
 impl Peering {
     pub(super) fn new(messenger: Messenger, batches: Batches) -> Self {
         let (cursors, pulled, pull_at, clusters, duty) = Default::default();
-        Self { messenger, duty, batches, cursors, pulled, pull_at, clusters }
+        Self { messenger, duty, batches, cursors, pulled, pull_at, clusters, lost: Vec::new() }
     }
 
     /// Notes a batch. Returns false if it has come the other way already.
@@ -102,6 +104,12 @@ impl Peering {
         if now >= *next {
             *next = now + SUSPECT_GAP;
             self.messenger.broadcast(&Message::Suspect(cluster.clone()));
+        }
+    }
+
+    pub(super) fn note_lost(&mut self, lost: Vec<Arc<str>>) {
+        if std::mem::replace(&mut self.lost, lost) != self.lost {
+            self.messenger.broadcast(&Message::Lost(self.lost.clone()));
         }
     }
 

@@ -25,6 +25,8 @@ pub enum Message {
     Changed(u64),
     /// A broker of this cluster has failed.
     Suspect(Arc<str>),
+    /// The clusters that have no quorum for the sender. Its report follows through etcd.
+    Lost(Vec<Arc<str>>),
 }
 
 /// A request for a vouch.

@@ -119,6 +119,8 @@ pub struct Member {
     settled: u64,
     /// The others have switched since the last view.
     has_missed_switch: bool,
+    /// The clusters that each peer has lost, and until when that counts without its report.
+    early_votes: BTreeMap<PeerId, (Vec<Arc<str>>, Now)>,
 }
 
 impl Lease {
@@ -155,6 +157,7 @@ impl Member {
             recent: VecDeque::new(),
             settled: 0,
             has_missed_switch: false,
+            early_votes: BTreeMap::new(),
         }
     }
 
@@ -195,6 +198,7 @@ impl Member {
             self.settled = generation;
         }
         self.failsafe.tick(now);
+        self.early_votes.retain(|_, (_, until)| now < *until);
         // With etcd a stopped peer stays until it has written its last facts, which a fence waits for.
         if now >= self.until {
             let has_departed = |peer: &Peer| self.failsafe.has_departed(peer.id);
@@ -343,7 +347,19 @@ impl Member {
 
     /// The standing of a cluster for the fleet. `own`: by this instance's probes. `before`: the last result, which stays without a majority.
     pub fn standing(&self, cluster: &str, own: Standing, before: Standing) -> Standing {
-        self.count_votes(|report| Some(report.clusters.get(cluster)?.standing), own, before)
+        let vote = |report: &Report| {
+            // A message may be old, so it only supports what this instance sees now.
+            let early = report.peer.as_ref().and_then(|peer| self.early_votes.get(&peer.id));
+            let agrees = own == Standing::Lost
+                && early.is_some_and(|(lost, _)| lost.iter().any(|name| **name == *cluster));
+            if agrees { Some(own) } else { Some(report.clusters.get(cluster)?.standing) }
+        };
+        self.count_votes(vote, own, before)
+    }
+
+    /// A peer has lost these clusters, and no others. Counting that at once saves a failover two requests to etcd.
+    pub fn on_lost(&mut self, id: PeerId, clusters: Vec<Arc<str>>) {
+        self.early_votes.insert(id, (clusters, self.ticked + FLEET_PERMIT));
     }
 
     /// As [`standing`](Self::standing), for the broker that a slot has in a cluster.

@@ -27,6 +27,7 @@ pub(super) fn run(data: &[u8]) {
             Message::Ask(ask) => _ = member.failsafe.vouch(SENDER, ask),
             Message::Vouch(ask) => member.failsafe.on_vouch(SENDER, ask),
             Message::Goodbye(needed) => member.failsafe.on_goodbye(SENDER, needed),
+            Message::Lost(clusters) => member.on_lost(SENDER, clusters),
             _ => {}
         }
         assert!(member.serves_until() <= NOW + FLEET_PERMIT);
@@ -85,13 +86,14 @@ fn message(rng: &mut Rng) -> Message {
     let mut number = || [0, 1, 5, u64::MAX][rng.below(4)];
     let versions = Versions { roster: number(), generation: number() };
     let (ask, number) = (Ask { sent: Now::from_secs(number()), versions }, number());
-    match rng.below(7) {
+    match rng.below(8) {
         0 => Message::Ask(ask),
         1 => Message::Vouch(ask),
         2 => Message::Goodbye(versions),
         3 => Message::Pull(number),
         4 => Message::Facts(vec![(number, r#"{"main":[{"in_doubt":7}]}"#.into())]),
         5 => Message::Changed(number),
+        6 => Message::Lost(vec!["primary".into()]),
         _ => Message::Suspect("primary".into()),
     }
 }

@@ -8,6 +8,7 @@ use super::super::{
 use crate::{clock::Clock, peers::PeerNews, state::Batch};
 use pointsman_core::{
     Now,
+    cluster::health::Standing,
     fleet::{
         Lease, PeerId, View,
         channel::{Message, Versions},
@@ -46,6 +47,7 @@ impl Reconciler {
                 self.learn_of_logs(facts, is_fresh);
             }
             Message::Changed(revision) => fleet.link.announce(revision),
+            Message::Lost(clusters) => fleet.member.on_lost(from, clusters),
             Message::Suspect(name) => {
                 if let Some(cluster) = self.cluster(&name) {
                     cluster.health.probe_all();
@@ -63,6 +65,8 @@ impl Reconciler {
             failsafe.others().for_each(|member| peering.messenger.send(member.id, Message::Ask(ask)));
         }
         peering.pull(failsafe, now);
+        let lost = self.clusters.iter().filter(|of| of.health.verdict().standing == Standing::Lost);
+        peering.note_lost(lost.map(|of| of.config.name.clone()).collect());
         for cluster in &self.clusters {
             peering.note_healthy(&cluster.config.name, cluster.health.verdict().healthy, now);
         }

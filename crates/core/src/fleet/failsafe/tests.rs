@@ -2,6 +2,7 @@
 
 use crate::{
     Now,
+    cluster::health::Standing::{Lost, Quorum},
     config::{Decide, OnStateLoss},
     fleet::{
         Leader, Lease, Member, Peer, PeerId, Report, Roster, View,
@@ -115,4 +116,17 @@ fn a_member_does_not_ask_while_an_old_release_could_lead() {
     member.tick(Now::from_secs(1));
 
     assert_eq!(member.failsafe.ask(), None);
+}
+
+#[test]
+fn a_vote_over_the_channel_counts_briefly_and_only_beside_the_own_one() {
+    let mut member = first_of(&[0, 1, 2]);
+
+    (1..=2).for_each(|id| member.on_lost(PeerId(id), vec!["a".into()]));
+
+    let standings =
+        [("a", Lost), ("a", Quorum), ("b", Lost)].map(|(name, own)| member.standing(name, own, Quorum));
+    assert_eq!(standings, [Lost, Quorum, Quorum]);
+    member.tick(Now::from_secs(2));
+    assert_eq!(member.standing("a", Lost, Quorum), Quorum);
 }
