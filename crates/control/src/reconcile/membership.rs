@@ -42,6 +42,8 @@ pub(super) struct Fleet {
     pub(super) confirmed: u64,
     /// When the lease was last held.
     pub(super) held_at: Now,
+    /// Peers serve while etcd is lost, so switches that wait for transactions hold none.
+    pub(super) is_suspended: bool,
     /// The process is about to end.
     pub(super) is_leaving: bool,
     /// `None`: this instance follows.

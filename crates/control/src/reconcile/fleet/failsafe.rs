@@ -10,7 +10,7 @@ use pointsman_core::{
     Now,
     cluster::health::Standing,
     fleet::{
-        Lease, PeerId, View,
+        PeerId, View,
         channel::{Message, Versions},
         facts::Fact,
     },
@@ -87,6 +87,17 @@ impl Reconciler {
         self.update_beacons(true);
     }
 
+    /// A slow etcd suspends nothing: the leader may go on, and abort the transactions that have begun meanwhile.
+    pub(super) fn suspend_switches(&mut self) {
+        let Some(fleet) = self.fleet.as_deref_mut() else { return };
+        let is_suspended = fleet.member.is_cut_off() && fleet.member.lease().is_current();
+        if std::mem::replace(&mut fleet.is_suspended, is_suspended) != is_suspended
+            && fleet.state.chains.values().any(|chain| chain.failover.without_parting().is_some())
+        {
+            self.adopt_decisions();
+        }
+    }
+
     pub(super) fn start_beacons(&self) {
         let Some(fleet) = &self.fleet else { return };
         let Some(peering) = &fleet.peering else { return };
@@ -120,7 +131,7 @@ impl Reconciler {
         };
         let duty = if has_ended && own.failsafe_timeout.is_some() {
             write(None)
-        } else if (member.lease() == Lease::Failsafe || member.is_cut_off()) && failsafe.is_armed() {
+        } else if member.is_cut_off() && failsafe.is_armed() {
             write(Some(Versions { roster: failsafe.roster().version, generation: fleet.state.generation }))
         } else if fleet.figures.awaits_members && !failsafe.roster().has(own.id) {
             Duty::Await(failsafe.others().map(|of| of.id).collect(), places())

@@ -58,7 +58,7 @@ impl Reconciler {
                         && (saved.active.is_some() || notes.may_resume)
                 }
             };
-            let suspended = saved.without_parting().filter(|_| fleet.member.lease() == Lease::Failsafe);
+            let suspended = saved.without_parting().filter(|_| fleet.is_suspended);
             let saved =
                 if is_alone { saved.without_etcd() } else { suspended.unwrap_or_else(|| saved.clone()) };
             let point = chain.handover.point.generation;

@@ -96,6 +96,7 @@ impl Reconciler {
             revision: String::new(),
             confirmed: 0,
             held_at: Now::ZERO,
+            is_suspended: false,
             is_leaving: false,
             leading: None,
             proposed: 0,
@@ -245,6 +246,7 @@ impl Reconciler {
         self.contact_peers();
         self.update_beacons(false);
         self.update_lease();
+        self.suspend_switches();
         self.end_drains();
         (0..self.chains.len()).for_each(|at| self.count_votes(at));
         if let Some(election) = leads.filter(|_| self.follows()) {
@@ -299,11 +301,7 @@ impl Reconciler {
             ),
             Lease::Fenced => tracing::error!("{why}. Clients are refused until etcd answers"),
         }
-        let is_parting = fleet.state.chains.values().any(|chain| chain.failover.without_parting().is_some());
-        if [before, lease]
-            .iter()
-            .any(|of| *of == Lease::ServingWithout || (*of == Lease::Failsafe && is_parting))
-        {
+        if lease == Lease::ServingWithout || before == Lease::ServingWithout {
             self.adopt_decisions();
         }
     }
