@@ -455,6 +455,27 @@ tests:
       - eval_time: 5m
         alertname: FleetPeerUnreachable
         exp_alerts: []
+  - name: "FleetOutOfStep fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_in_step{instance="a"}', values: '0+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetOutOfStep
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: "this instance does not know the transactions of its fleet"
+              description: "A switch would abort transactions, and resets by client id are refused."
+              runbook: "docs/reference/runbook.md#fleetoutofstep"
+  - name: "FleetOutOfStep stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_in_step{instance="a"}', values: '1+0x4 0 1' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetOutOfStep
+        exp_alerts: []
   - name: "FleetInstanceBehind fires"
     interval: 1m
     input_series:

@@ -161,6 +161,14 @@ groups:
           summary: "this instance does not reach another one of its fleet"
           description: "Traffic would not outlive etcd. `pointsman status` names the instance."
           runbook: "docs/reference/runbook.md#fleetpeerunreachable"
+      - alert: FleetOutOfStep
+        expr: pointsman_fleet_in_step == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "this instance does not know the transactions of its fleet"
+          description: "A switch would abort transactions, and resets by client id are refused."
+          runbook: "docs/reference/runbook.md#fleetoutofstep"
       - alert: FleetInstanceBehind
         expr: pointsman_fleet_instances_behind > 0
         for: 1m

@@ -18,7 +18,7 @@ pub(crate) fn fleet_words(fleet: &Value) -> Option<(String, Vec<(String, bool)>)
         _ => fleet["leader"].is_null().then_some("no leader: no switch is possible"),
     };
     let problems = problem.into_iter().chain(fleet["problem"].as_str()).map(|words| (words.to_owned(), true));
-    let problems = problems.chain(failsafe_words(&fleet["failsafe"]));
+    let problems = problems.chain(failsafe_words(&fleet["failsafe"])).chain(lockstep_words(fleet));
     let width = instances.iter().map(|instance| text(&instance["name"]).len()).max().unwrap_or(0).min(40);
     let lines = problems.chain(instances.iter().map(|instance| instance_words(instance, fleet, width)));
     let lines = lines.chain(instances.iter().flat_map(differences));
@@ -41,6 +41,17 @@ fn failsafe_words(failsafe: &Value) -> Vec<(String, bool)> {
     };
     lines.extend((!unreachable.is_empty()).then(|| (format!("no connection to {unreachable}"), true)));
     lines
+}
+
+fn lockstep_words(fleet: &Value) -> Option<(String, bool)> {
+    match text(&fleet["lockstep"]) {
+        "in_step" => Some(("transactions are shared with all instances".into(), false)),
+        "catching_up" => Some(("catching up with its peers: no transactions are served".into(), true)),
+        "out_of_step" => {
+            Some(("out of step: a switch aborts transactions; check `peer_listen`".into(), true))
+        }
+        _ => None,
+    }
 }
 
 /// Lines of their own, because a long line is cut.

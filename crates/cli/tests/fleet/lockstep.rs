@@ -134,3 +134,15 @@ async fn a_consumer_without_a_group_is_reset_whichever_instance_it_asks() {
     let output = reset.join().expect("it ends");
     assert!(output.status.success() && position == Some(0), "{output:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn the_status_says_when_the_fleet_is_out_of_step() {
+    let Some(mut world) = World::new("the status of lockstep").await else { return };
+    world.add(1, PEERS, "");
+    world.until(0, |_| world.ask(0, &["status"]).contains("transactions are shared"));
+
+    world.register("old", r#"{ "version": "0.1.0" }"#);
+
+    world.until(0, |_| world.ask(0, &["status"]).contains("out of step: a switch aborts transactions"));
+}

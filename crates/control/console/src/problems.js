@@ -18,10 +18,11 @@ const LEASES = {
 };
 
 /** @param {NonNullable<Api.Status["fleet"]>} fleet @returns {Generator<Problem>} */
-export function* ofFleet({ lease, leader, instances, failsafe, routing = [] }) {
+export function* ofFleet({ lease, leader, instances, failsafe, lockstep, routing = [] }) {
   const trouble = LEASES[lease] ?? (!leader && "The fleet has no leader");
   if (trouble) yield ["bad", trouble, href("fleet")];
   if (failsafe) yield* ofPeers(failsafe, lease === "held");
+  if (lockstep === "out_of_step") yield ["warn", "The fleet is out of step: a switch aborts transactions", href("fleet")];
   for (const { message } of routing) yield ["warn", message, href("fleet")];
   for (const { name, behind } of instances) if (behind) yield ["warn", `Instance ${name} is behind`, href("fleet")];
   for (const { name, differs } of instances)

@@ -11,7 +11,7 @@ after(() => browser.close());
 test("the overview says that failover is suspended, and the fleet's page for how long it serves", async () => {
   const page = await logIn(`http://127.0.0.1:${ADMIN_PORT}/`, "viewer-token");
   await control(page, /failover is suspended/).click();
-  await shows(page.locator("main"), "Own leasefailsafe", /Serves at most\d+ min/);
+  await shows(page.locator("main"), "Own leasefailsafe", "Transactionsin step", /Serves at most\d+ min/);
   await audit(page);
   if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/failsafe.png`, caret: "initial" });
   assert.deepEqual(incidents, []);

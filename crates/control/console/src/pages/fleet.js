@@ -15,6 +15,7 @@ export function Fleet({ status: { fleet } }) {
     Instances: number(fleet.instances.length),
     Generation: number(fleet.generation),
     "Own lease": words(fleet.lease),
+    Transactions: fleet.lockstep && words(fleet.lockstep),
     "Without etcd": outlivesEtcd ? "serves" : "refuses",
     [failsafe?.awaited.length ? "Waits at most" : "Serves at most"]: failsafe?.remaining_ms && duration(failsafe.remaining_ms),
   };
