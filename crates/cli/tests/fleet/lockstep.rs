@@ -146,3 +146,26 @@ async fn the_status_says_when_the_fleet_is_out_of_step() {
 
     world.until(0, |_| world.ask(0, &["status"]).contains("out of step: a switch aborts transactions"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_new_route_aborts_no_open_transaction() {
+    let Some(world) = fleet_with("transactions over a change of routes", ONE_LOG).await else { return };
+    world.secondary.create_topic("new", 1, 3, &[]).expect("a topic");
+    let routed = format!("{ONE_LOG}\n    routes: [{{ topics: 'new*', chain: [secondary] }}]");
+    let mut application = Application::start(&world);
+
+    for (from, to) in [(ONE_LOG, &*routed), ("new*", "ne*")] {
+        application.0.iter_mut().for_each(|writer| assert_eq!(writer.send(TOPIC, "before"), 0));
+        (0..3).for_each(|number| drop(world.reload_with(number, from, to)));
+        (0..3).for_each(|number| drop(world.until_agreed(number)));
+
+        for writer in &mut application.0 {
+            writer.transact("after", true);
+            assert_eq!([writer.send("new", "there"), writer.end(true)], [0, 0], "{:?}", writer.version);
+        }
+        application.1.extend(["before", "before", "after", "after"].map(String::from));
+    }
+
+    application.check(&world);
+}

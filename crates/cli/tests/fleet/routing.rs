@@ -1,5 +1,7 @@
 //! Chains, routes and zones that change while a fleet runs.
 
+mod live;
+
 use super::*;
 use crate::support::raw::Raw;
 use pointsman_wire::Struct;
@@ -34,7 +36,7 @@ impl World {
         std::fs::write(file, text.replace(from, to)).expect("written");
     }
 
-    fn reload_with(&self, number: usize, from: &str, to: &str) -> String {
+    pub(super) fn reload_with(&self, number: usize, from: &str, to: &str) -> String {
         self.edit_file(number, from, to);
         self.ask(number, &["reload"])
     }
@@ -66,7 +68,7 @@ impl World {
         });
     }
 
-    fn until_agreed(&self, number: usize) -> Value {
+    pub(super) fn until_agreed(&self, number: usize) -> Value {
         self.until(number, |s| s["fleet"]["routing"] == json!([]))
     }
 }

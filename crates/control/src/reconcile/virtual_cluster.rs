@@ -39,8 +39,8 @@ pub(crate) struct VirtualCluster {
     pub(crate) acls: Option<Arc<AclsCell>>,
     /// `None`: the home chain has all topics.
     pub(crate) routes: Option<Arc<Routes>>,
-    /// In a fleet: the generation in which the routes have changed last.
-    pub(crate) routing_since: u64,
+    /// In a fleet: the generation in which new routes have last moved topics.
+    pub(crate) topics_moved: u64,
     /// In a fleet: requests are held, because the routing is about to change.
     pub(crate) awaits_routing: bool,
     pub(crate) mesh: Arc<MeshState>,
@@ -95,7 +95,7 @@ impl VirtualCluster {
             }),
             acls: rules.map(|rules| acls::watch(name.clone(), rules, changes.as_ref(), audit, *clock, tasks)),
             routes: None,
-            routing_since: 0,
+            topics_moved: 0,
             awaits_routing: false,
             mesh: Arc::default(),
             proposed_chain: None,
@@ -133,7 +133,7 @@ impl VirtualCluster {
                 routes.pin(topic, ChainIndex(chain));
             }
         }
-        routes.iter_mut().for_each(|routes| routes.since = self.routing_since);
+        routes.iter_mut().for_each(|routes| routes.moved = self.topics_moved);
         self.routes = routes.map(Arc::new);
     }
 

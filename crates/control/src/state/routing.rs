@@ -11,6 +11,9 @@ pub struct StoredRouting {
     pub(crate) routing: Routing,
     /// The generation in which its [shape](Routing::shape) has changed last; 0: never.
     pub(crate) since: u64,
+    /// The last such change that may have given existing topics to another chain.
+    #[serde(default)]
+    pub(crate) moved: u64,
     /// By chain index. Producer ids contain that index, so a place is never given to another chain, except for that of the home chain.
     pub(crate) places: Vec<Place>,
     /// Requests are held since this generation, because the shape is about to change.
@@ -97,6 +100,9 @@ impl State {
         let is_in_order =
             stored.places.iter().map(|place| place.id(name)).eq(chains.iter().map(|(id, _)| id.clone()));
         stored.is_binding |= !(change.is_cold && is_in_order);
+        if change.moves_topics {
+            stored.moved = since;
+        }
         self.chains.retain(|id, _| *id.virtual_cluster() != **name);
         self.chains.extend(chains);
         let of = self.virtual_clusters.entry(name.clone()).or_default();

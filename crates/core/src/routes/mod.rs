@@ -46,8 +46,9 @@ pub struct Routes {
     pub transactions: IdRules,
     /// The name of each chain, for metrics.
     pub chain_names: HashMap<ChainIndex, Arc<str>>,
-    /// In a fleet: the generation in which the routes have changed last. Connections from before it end, because they may hold routed requests.
-    pub since: u64,
+    /// In a fleet: the generation in which new routes have last moved topics. Connections from before it end, because they may still use the
+    /// former chains.
+    pub moved: u64,
     /// `None`: no route has a chain for each zone.
     pub(crate) zoned: Option<Arc<Zoned>>,
     /// The zone that these routes are for; `None`: topics with a log in each zone have no chain.

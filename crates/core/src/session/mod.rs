@@ -188,7 +188,7 @@ impl Session {
         }
         if let Some(mesh) = &self.mesh {
             let busy = self.incoming.is_some() || self.pipeline.is_full() || self.access.is_paused();
-            return !busy && mesh.accepts();
+            return !busy && mesh.accepts() && !self.awaits_routes();
         }
         let is_held = self.is_settling() && !self.is_reconciling();
         let busy = self.is_routing() || self.incoming.is_some() || is_held;
@@ -385,7 +385,13 @@ impl Session {
     /// Takes a new snapshot's view. When the active cluster changed, everything in flight to the old one ends.
     pub fn adopt(&mut self, virtual_cluster: Arc<VirtualCluster>, now: Now, out: &mut Output) -> Switched {
         let virtual_cluster = self.enter_zone(virtual_cluster);
-        if self.mesh.is_some() || virtual_cluster.routes.is_some() {
+        if !self.fit_branches(&virtual_cluster, now, out) {
+            let detail = "the chains of the virtual cluster have changed; the client connects again".into();
+            close(CloseReason::Switched, detail, out);
+            self.virtual_cluster = virtual_cluster;
+            return Switched::default();
+        }
+        if self.mesh.is_some() {
             return self.adopt_mesh(virtual_cluster, now, out);
         }
         let switched = Switched::between(&self.virtual_cluster, &virtual_cluster);

@@ -15,6 +15,7 @@ mod lists;
 mod members;
 mod metadata;
 mod partitions;
+mod rerouting;
 mod rights;
 mod samples;
 mod share;

@@ -6,7 +6,7 @@ use pointsman_core::{
     Now,
     failover::{Consumers, Saved},
     fleet::{Lease, Progress},
-    limits::FENCE_WAIT,
+    limits::{FENCE_WAIT, SETTLE_WAIT},
     rules::Side,
     snapshot::{self, ChainIndex, Snapshot},
 };
@@ -108,6 +108,8 @@ impl Reconciler {
         let (fence, events, generation) =
             (self.around.fence.clone(), self.events.clone(), snapshot.generation);
         self.send_snapshot(snapshot);
+        let awaits_routing = self.virtual_clusters.iter().any(|of| of.awaits_routing);
+        let wait = if awaits_routing { SETTLE_WAIT } else { FENCE_WAIT };
         let copies = self.end_fenced_copies();
         self.around.tasks.spawn(async move {
             let all = async {
@@ -116,7 +118,7 @@ impl Reconciler {
                 }
             };
             // A connection that takes longer adopts the snapshot before it moves another byte.
-            drop(timeout(FENCE_WAIT, all).await);
+            drop(timeout(wait, all).await);
             copies.await;
             events.send(Event::Passed(generation));
         });

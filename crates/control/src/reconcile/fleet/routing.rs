@@ -109,7 +109,7 @@ impl Reconciler {
             }
             of.note_in_force(&name, &routing);
             if let Some(stored) = stored {
-                (running.routing_since, of.applied) = (stored.since, Some(stored.clone()));
+                (running.topics_moved, of.applied) = (stored.moved, Some(stored.clone()));
             }
         }
         self.config = config.with_unrouted(fleet.state.unrouted());

@@ -16,6 +16,7 @@ mod fetch;
 mod moves;
 mod partitions;
 mod produce;
+mod rerouting;
 
 use super::{
     Outgoing, Output, Peer, Session, Switched,
@@ -501,11 +502,6 @@ impl Session {
     ) -> Switched {
         let before = std::mem::replace(&mut self.virtual_cluster, virtual_cluster);
         let now_seen = self.virtual_cluster.clone();
-        if !has_same_chains(&before, &now_seen) {
-            let detail = "the chains of the virtual cluster have changed; the client connects again".into();
-            close(CloseReason::Switched, detail, out);
-            return Switched::default();
-        }
         self.views = crate::rules::Views::new(now_seen.clone());
         let mut switched = Switched::default();
         self.on_branches(out, |session, chain, out| {
@@ -521,12 +517,4 @@ impl Session {
         self.deliver(now, out);
         switched
     }
-}
-
-/// Whether each branch can go on: what is remembered of a chain is shared between snapshots.
-fn has_same_chains(before: &VirtualCluster, now: &VirtualCluster) -> bool {
-    let mut pairs = before.chains.iter().zip(&now.chains);
-    before.routes.as_ref().map(|routes| routes.since) == now.routes.as_ref().map(|routes| routes.since)
-        && before.chains.len() == now.chains.len()
-        && pairs.all(|(before, now)| Arc::ptr_eq(&before.groups, &now.groups))
 }

@@ -101,7 +101,7 @@ impl Rig {
         }
     }
 
-    fn adopt_mesh(&mut self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) {
+    pub(crate) fn adopt_mesh(&mut self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) {
         self.view = Arc::new(self.mesh_view(chains, routes));
         let mut out = Output::default();
         self.session.adopt(self.view.clone(), self.now, &mut out);

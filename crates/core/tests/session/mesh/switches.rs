@@ -96,9 +96,9 @@ fn brokers_that_two_chains_call_alike_are_told_apart() {
 }
 
 #[test]
-fn other_chains_in_the_configuration_end_the_connection() {
+fn another_home_chain_ends_the_connection() {
     let mut rig = mesh();
-    rig.change_chain(1, |chain| chain.groups = Default::default());
+    rig.change_chain(0, |chain| chain.groups = Default::default());
     assert!(rig.close.is_some(), "what it remembers of the former chain would be taken for the new one's");
 }
 
