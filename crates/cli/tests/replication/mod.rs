@@ -10,6 +10,7 @@ mod migrated_tables;
 mod mirrored_migrations;
 mod readiness;
 mod records;
+mod routes;
 mod scattered;
 mod shared_clusters;
 mod switches;

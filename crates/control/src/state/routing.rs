@@ -1,12 +1,18 @@
 //! The stored routing of a virtual cluster in a fleet, and what a change of it makes of the state (docs/decisions/0039-stored-routing.md).
 
 use super::{ChainState, State, chain_id::ChainId};
-use pointsman_core::config::{ChainConfig, Routing, VirtualClusterConfig, split_cluster_name};
+use pointsman_core::{
+    config::{ChainConfig, Routing, VirtualClusterConfig, split_cluster_name},
+    failover::Saved,
+    limits::ROUTING_REMOVED,
+    log::SavedLogs,
+    observe::status::SwitchStatus,
+};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The routing that all instances serve with, whatever their files say.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct StoredRouting {
     pub(crate) routing: Routing,
     /// The generation in which its [shape](Routing::shape) has changed last; 0: never.
@@ -20,6 +26,18 @@ pub struct StoredRouting {
     pub(crate) fence: Option<u64>,
     /// A release that routes by its own file must not use this state.
     pub(crate) is_binding: bool,
+    /// The chains that were removed last, oldest first.
+    #[serde(default)]
+    pub(crate) removed: Vec<RemovedChain>,
+}
+
+/// What a chain needs if its route comes back. Without it, it would begin on its first cluster, and without the records of the others.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RemovedChain {
+    name: Arc<str>,
+    failover: Saved,
+    switches: Vec<SwitchStatus>,
+    one_log: Option<Arc<SavedLogs>>,
 }
 
 /// The place of a chain.
@@ -49,6 +67,21 @@ impl Place {
     }
 }
 
+impl StoredRouting {
+    fn keep_removed(&mut self, name: &str, ChainState { failover, switches, one_log, .. }: ChainState) {
+        self.removed.retain(|of| *of.name != *name);
+        self.removed.push(RemovedChain { name: name.into(), failover, switches, one_log });
+        self.removed.drain(..self.removed.len().saturating_sub(ROUTING_REMOVED));
+    }
+
+    fn take_removed(&mut self, chain: &ChainConfig) -> Option<ChainState> {
+        let at = self.removed.iter().position(|of| of.name == chain.name)?;
+        let RemovedChain { failover, switches, one_log, .. } = self.removed.remove(at);
+        let fits = failover.active.as_ref().is_none_or(|active| chain.clusters.contains(active));
+        fits.then(|| ChainState { failover, switches, one_log, ..ChainState::default() })
+    }
+}
+
 impl State {
     pub(crate) fn routing(&self, virtual_cluster: &str) -> Option<&Arc<StoredRouting>> {
         self.virtual_clusters.get(virtual_cluster)?.routing.as_ref()
@@ -75,11 +108,12 @@ impl State {
             return Ok(());
         };
         let home = stored.routing.applied_to(change.new).home().name;
-        let mut chains = Vec::new();
+        let (mut chains, mut continued) = (Vec::new(), Vec::new());
         for (at, chain) in new.iter().enumerate() {
             let place = Place { name: (at > 0).then(|| chain.name.clone()), since };
             let (id, source) = (place.id(name), self.predecessor(change, &home, &new, at));
-            let mut state = source.as_ref().and_then(|id| self.chains.get(id)).cloned().unwrap_or_default();
+            let former = source.as_ref().and_then(|id| self.chains.get(id)).cloned();
+            let mut state = former.or(stored.take_removed(chain)).unwrap_or_default();
             let is_same = !leave_renamed(&mut state, chain)? && source.as_ref() == Some(&id);
             if let Some(before) = self.chains.get(&id).filter(|_| !is_same) {
                 // Producers hold ids of this place, which its new cluster must not take for its own.
@@ -91,6 +125,12 @@ impl State {
                 None => stored.places.push(place),
             }
             chains.push((id, state));
+            continued.extend(source);
+        }
+        for (id, state) in &self.chains {
+            if *id.virtual_cluster() == **name && !continued.contains(id) {
+                stored.keep_removed(id.own_name().unwrap_or(&home), state.clone());
+            }
         }
         for (at, place) in stored.places.iter_mut().enumerate() {
             if chains.iter().all(|(id, _)| *id != place.id(name)) {

@@ -12,6 +12,8 @@ pub const ROUTING_STEP_WAIT: Duration = Duration::from_secs(2);
 pub const ROUTING_RETRY: Duration = Duration::from_secs(1);
 /// Present and removed chains of a virtual cluster: a producer id has 11 bits for them.
 pub const ROUTING_PLACES: usize = 1 << 11;
+/// Removed chains of a virtual cluster whose state is kept, so that their removal can be withdrawn. Each is smaller than it was in use.
+pub const ROUTING_REMOVED: usize = 8;
 
 /// Budgets whose use an instance reports at once, the busiest first: 100 of 150 bytes, 5 times a second, are 270 MB of etcd's history in an hour.
 pub const FLEET_BUDGETS: usize = 100;
