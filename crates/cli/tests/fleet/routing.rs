@@ -152,7 +152,7 @@ async fn the_next_leader_completes_a_change_and_an_instance_with_the_old_file_fo
     world.register("slow", r#"{ "version": "9", "routing": {} }"#);
     (0..2).for_each(|number| drop(world.reload_with(number, ALONE, ROUTED)));
     let fencing = |world: &World| {
-        world.instances.iter().position(|of| of.log().contains("requests wait for the new routing"))
+        world.instances.iter().position(|of| of.log().contains("the change of the routing begins"))
     };
     world.until(0, |_| fencing(&world).is_some());
     let leader = fencing(&world).expect("one of them");

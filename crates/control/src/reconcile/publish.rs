@@ -51,7 +51,7 @@ pub(super) fn virtual_cluster(
         cluster_id: of.cluster_id.clone(),
         slots: of.slots(),
         shared_port: config.ports.0 == config.ports.1,
-        routes: of.routes.clone(),
+        routes: of.common_routes.as_ref().or(of.routes.as_ref()).cloned(),
         branches: Branches::new(of.mesh.clone()).with_migrated(migrated).with_zones(config),
         chains: published,
         api_versions: Arc::new(with_own_apis(of, supported, &ours)),

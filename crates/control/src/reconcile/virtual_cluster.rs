@@ -10,7 +10,7 @@ use crate::{
 use pointsman_core::{
     Now,
     access::{acl::AclsCell, auth::login::RealmCell},
-    config::{Address, ChainConfig, VirtualClusterConfig},
+    config::{Address, ChainConfig, Routing, VirtualClusterConfig},
     fleet::deal,
     groups::cross_chain::MeshState,
     log::migration::{Placements, is_of_chain},
@@ -43,6 +43,10 @@ pub(crate) struct VirtualCluster {
     pub(crate) topics_moved: u64,
     /// In a fleet: requests are held, because the routing is about to change.
     pub(crate) awaits_routing: bool,
+    /// The routing that may have followed a fence during which etcd was lost.
+    pub(crate) undecided: Option<Routing>,
+    /// What that has in common with `routes`, if clients can be served with it.
+    pub(crate) common_routes: Option<Arc<Routes>>,
     pub(crate) mesh: Arc<MeshState>,
     /// The cluster that a migration adds as a chain, until that is decided.
     pub(crate) proposed_chain: Option<Arc<str>>,
@@ -97,6 +101,8 @@ impl VirtualCluster {
             routes: None,
             topics_moved: 0,
             awaits_routing: false,
+            undecided: None,
+            common_routes: None,
             mesh: Arc::default(),
             proposed_chain: None,
             // Readers may have offsets of a copy that began to serve just before a crash.
@@ -121,20 +127,34 @@ impl VirtualCluster {
             // The home chain is known by its place.
             place.map_or(ChainIndex::HOME, ChainIndex)
         };
+        let places = migrated_chains::places(&self.placements, &own);
+        let complete = |mut routes: Routes| {
+            for (topic, placement) in &self.placements.topics {
+                if let Some(chain) = places.get(&placement.on) {
+                    routes.pin(topic, ChainIndex(*chain));
+                }
+            }
+            routes.moved = self.topics_moved;
+            routes
+        };
         // Only a mesh shifts the leader epochs of migrated topics, also if it has one chain left.
-        let mut routes = match self.placements.is_empty() {
+        let routes = match self.placements.is_empty() {
             true => self.config.topic_routes(index),
             false => Some(self.config.route_table(index)),
         };
-        let places = migrated_chains::places(&self.placements, &own);
-        for (topic, placement) in &self.placements.topics {
-            let chain = places.get(&placement.on).copied();
-            if let Some((routes, chain)) = routes.as_mut().zip(chain) {
-                routes.pin(topic, ChainIndex(chain));
-            }
-        }
-        routes.iter_mut().for_each(|routes| routes.moved = self.topics_moved);
-        self.routes = routes.map(Arc::new);
+        self.routes = routes.map(complete).map(Arc::new);
+        self.common_routes = self.undecided.as_ref().and_then(|next| {
+            let (next, present) = (next.applied_to(&self.config), self.config.chains());
+            let next_index = |chain: &ChainConfig| {
+                let is_kept = |of: &&ChainConfig| {
+                    of.name == chain.name && of.clusters.iter().all(|name| chain.clusters.contains(name))
+                };
+                present.iter().find(is_kept).map_or(ChainIndex(usize::MAX), index)
+            };
+            let rival =
+                (next_index(&next.home()) == ChainIndex::HOME).then(|| next.route_table(next_index))?;
+            complete(self.config.route_table(index)).common_with(complete(rival)).map(Arc::new)
+        });
     }
 
     /// Takes new placements. Where a copy begins to serve, the lag of groups no longer counts what the former cluster has.

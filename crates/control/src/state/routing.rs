@@ -24,6 +24,8 @@ pub struct StoredRouting {
     pub(crate) places: Vec<Place>,
     /// Requests are held since this generation, because the shape is about to change.
     pub(crate) fence: Option<u64>,
+    /// The only routing that may follow this fence.
+    pub(crate) next: Option<Routing>,
     /// A release that routes by its own file must not use this state.
     pub(crate) is_binding: bool,
     /// The chains that were removed last, oldest first.
@@ -148,8 +150,13 @@ impl State {
         let of = self.virtual_clusters.entry(name.clone()).or_default();
         of.home = (new.len() > 1).then(|| new[0].name.clone());
         of.unrouted.clone_from(&change.new.unrouted);
-        of.routing =
-            Some(Arc::new(StoredRouting { routing: Routing::of(change.new), since, fence: None, ..stored }));
+        of.routing = Some(Arc::new(StoredRouting {
+            routing: Routing::of(change.new),
+            since,
+            fence: None,
+            next: None,
+            ..stored
+        }));
         Ok(())
     }
 

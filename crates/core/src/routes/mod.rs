@@ -3,6 +3,7 @@
 //! The session asks for each topic of each request, so the cost of an answer must not depend on the number of routes. The answer
 //! is a pure function of the name, and of the zone that the routes are for.
 
+mod common;
 mod ordered;
 mod pattern;
 pub(crate) mod renaming;
@@ -53,6 +54,8 @@ pub struct Routes {
     pub(crate) zoned: Option<Arc<Zoned>>,
     /// The zone that these routes are for; `None`: topics with a log in each zone have no chain.
     zone: Option<usize>,
+    /// Routes that other instances may have by now. A topic that they lead elsewhere has no chain.
+    rival: Option<Arc<Self>>,
 }
 
 /// Where a pattern leads.
@@ -111,7 +114,9 @@ impl Routes {
     /// The chain that has a topic; `None`: no route names it, so clients must not see it. Topics internal to Kafka are those of the home
     /// chain, unless a pattern names them with their underscores.
     pub fn chain_of(&self, topic: &str) -> Option<ChainIndex> {
-        match self.target_of(topic)? {
+        let target = self.target_of(topic)?;
+        match target {
+            _ if self.rival.as_ref().is_some_and(|rival| self.disagrees(rival, topic, target)) => None,
             Target::Chain(chain) => Some(chain),
             // A later route must not stand in: it leads to another log.
             Target::ByZone(route) => self.zoned.as_ref()?.chains[self.zone?][route],

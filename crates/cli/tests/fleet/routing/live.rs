@@ -45,3 +45,28 @@ async fn a_producer_without_acknowledgements_loses_nothing() {
     let expected: Vec<_> = (0..count).map(|number| number.to_string()).collect();
     until(|| Some(written()).filter(|all| *all != expected).map_or(Ok(()), |all| Err(all.join(" "))));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn unchanged_topics_are_served_when_etcd_fails_during_the_fence() {
+    let Some(mut world) = World::new("etcd_fails_during_the_fence").await else { return };
+    world.secondary.create_topic("new", 1, 3, &[]).expect("a topic");
+    world.spawn("", |text| text.replace(BOTH, ALONE));
+    world.until_active(0, "primary");
+    // It confirms nothing, so the fence lasts for a lease.
+    world.register("slow", r#"{ "version": "9", "routing": {} }"#);
+    world.until(0, |s| s["fleet"]["instances"][1]["name"] == "slow");
+    world.reload_with(0, ALONE, ROUTED);
+    world.until(0, |_| world.instances[0].log().contains("requests wait for the new routing"));
+
+    world.etcd[0].kill();
+
+    produce(world.client(0), "meanwhile", PARTITIONS).await;
+    // On the primary it would keep the route from coming into force.
+    let topic = Struct::new().with("Name", "news").with("NumPartitions", 1).with("ReplicationFactor", 3);
+    let creation = Struct::new().with("Topics", vec![topic]);
+    until(|| Raw::new((host(0), world.ports[0]).into(), None).call(19, 4, &creation));
+    assert_eq!(world.primary.leader("news", 0), None);
+    block_in_place(|| world.etcd[0].restart()).expect("it starts");
+    world.until_shown(0, "new", true);
+}

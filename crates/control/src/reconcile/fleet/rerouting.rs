@@ -36,7 +36,7 @@ impl Reconciler {
             };
             let mut stored = fleet.state.routing(name).cloned().unwrap_or_else(|| {
                 let known = of.applied.as_deref().cloned().unwrap_or_default();
-                Arc::new(StoredRouting { routing: Routing::of(config), fence: None, ..known })
+                Arc::new(StoredRouting { routing: Routing::of(config), fence: None, next: None, ..known })
             });
             if take(&mut of.is_decided) {
                 Arc::make_mut(&mut stored).routing = of.wanted.clone();
@@ -110,8 +110,10 @@ impl Reconciler {
     /// `None`: there is nothing to store now.
     fn step_routing(&mut self, name: &Arc<str>, election: u64) -> Option<()> {
         let (fleet, now) = (self.fleet.as_ref()?, self.around.clock.now());
-        let (of, fence) = (fleet.routing.of.get(name)?, fleet.state.routing(name)?.fence);
+        let (of, stored) = (fleet.routing.of.get(name)?, fleet.state.routing(name)?);
+        let fence = stored.fence;
         let is_agreed = of.is_pending()
+            && stored.next.as_ref().is_none_or(|next| *next == of.wanted)
             && now >= of.check_at
             && fleet.routing.all(name, &fleet.member).any(|report| report.is_fresh)
             && fleet.routing.lacking(name, &of.report.wanted, &fleet.member, &fleet.digests).is_empty();
@@ -227,12 +229,10 @@ impl Reconciler {
     fn store_fence(&mut self, name: &str, holds: bool, election: u64) -> Option<()> {
         let mut state = self.next_state()?;
         let generation = state.generation;
-        state.routing_mut(name)?.fence = holds.then_some(generation);
-        let what = if holds {
-            "requests wait for the new routing"
-        } else {
-            "requests go on with the former routing"
-        };
+        let (stored, wanted) = (state.routing_mut(name)?, &self.fleet.as_ref()?.routing.of.get(name)?.wanted);
+        (stored.fence, stored.next) = holds.then(|| (generation, wanted.clone())).unzip();
+        let what =
+            if holds { "the change of the routing begins" } else { "requests go on with the former routing" };
         tracing::info!(virtual_cluster = name, generation, "{what}");
         self.store_step(state, election)
     }

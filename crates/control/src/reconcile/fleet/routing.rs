@@ -182,11 +182,29 @@ impl Reconciler {
         }
     }
 
-    /// Returns whether a virtual cluster begins or ends to hold its requests.
+    /// Returns whether a virtual cluster begins or ends to hold its requests, or some of its topics.
     fn update_holds(&mut self) -> bool {
         let (Some(fleet), mut has_changed) = (&self.fleet, false) else { return false };
         for of in &mut self.virtual_clusters {
-            let is_fenced = fleet.state.routing(&of.config.name).is_some_and(|stored| stored.fence.is_some());
+            let fenced = fleet.state.routing(&of.config.name).filter(|stored| stored.fence.is_some());
+            // Nobody can end the fence without etcd, but its end may be stored already.
+            let undecided = fenced
+                .and_then(|stored| stored.next.as_ref())
+                .filter(|next| fleet.is_cut_off() || of.undecided.as_ref() == Some(*next));
+            if undecided != of.undecided.as_ref() {
+                (of.undecided, has_changed) = (undecided.cloned(), true);
+                of.set_routes(&self.chains);
+                if of.common_routes.is_some() {
+                    tracing::warn!(
+                        virtual_cluster = &*of.config.name,
+                        "etcd is lost during a change of routes: the topics that get another chain are hidden until it answers"
+                    );
+                }
+            }
+            let is_fenced = fenced.is_some() && of.common_routes.is_none();
+            if is_fenced && !of.awaits_routing {
+                tracing::info!(virtual_cluster = &*of.config.name, "requests wait for the new routing");
+            }
             let is_starting = fleet
                 .routing
                 .of

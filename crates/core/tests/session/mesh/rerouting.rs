@@ -5,7 +5,7 @@ use crate::{
     bodies::{code, errors, good, produce},
     harness::{Rig, Sent},
 };
-use pointsman_core::snapshot::Chain;
+use pointsman_core::snapshot::{Chain, ChainIndex};
 
 fn send(rig: &mut Rig, topic: &str, acks: i16) -> Sent {
     rig.ask(0, 9, &produce(&[(topic, &[0])], acks, None));
@@ -88,4 +88,16 @@ fn no_request_is_routed_while_all_chains_settle() {
         rig.change_chain(number, |chain| chain.settling = true);
     }
     assert!(!rig.session.accepts());
+}
+
+#[test]
+fn undecided_routes_serve_only_what_neither_leads_elsewhere() {
+    let (old, mut new) = (routes(&[("a*", 0), ("b*", 1)]), routes(&[("apr*", 2), ("a*", 0), ("c*", 2)]));
+
+    let common = old.clone().common_with(new.clone()).expect("the same rules");
+
+    let chains = ["apples", "apricots", "bananas", "cherries"].map(|topic| Some(common.chain_of(topic)?.0));
+    assert_eq!(chains, [Some(0), None, Some(1), None]);
+    new.groups.0.push(("g*".parse().expect("a pattern"), ChainIndex(2)));
+    assert!(old.common_with(new).is_none());
 }
