@@ -190,3 +190,31 @@ async fn one_chain_of_a_mesh_switches_on_all_instances_and_its_group_skips_nothi
     let answer = world.ask(1, &["reload"]);
     assert!(answer.contains("the new routing waits for 127.0.0.2"), "{answer}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn an_instance_that_is_cut_off_from_etcd_serves_until_the_others_change_the_routes() {
+    let Some(mut world) = World::new("cut off from etcd at a change of routes").await else { return };
+    let alone = |text: String| text.replace("[primary, secondary]", "[primary]");
+    let routed = "[primary]\n    routes: [{ topics: 'new*', chain: [secondary] }]";
+    world.spawn("", alone);
+    world.until_active(0, "primary");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let (etcd, relayed) = (world.etcd[0].address(), listener.local_addr().expect("bound").to_string());
+    let (open, is_open) = watch::channel(true);
+    tokio::spawn(relay(listener, etcd.clone(), is_open));
+    world.spawn("", |text| alone(text).replace(&etcd, &relayed));
+    world.until_active(1, "primary");
+    world.reload_with(1, "[primary]", routed);
+    world.until(0, |s| s["fleet"]["routing"][0].is_object());
+    open.send_replace(false);
+    world.until(1, |s| s["fleet"]["lease"] == "serving_without");
+    produce(world.client(1), "alone", 1).await;
+
+    world.reload_with(0, "[primary]", routed);
+
+    world.until(1, |s| s["fleet"]["lease"] == "fenced");
+    open.send_replace(true);
+    world.until_agreed(1);
+    produce(world.client(1), "back", 1).await;
+}

@@ -43,7 +43,7 @@ pub(super) struct Routed {
     pub(super) lacks: Option<String>,
     /// Its clusters that this instance does not know.
     pub(super) missing: Vec<Arc<str>>,
-    /// An instance with another file that has vanished without a stop, and has not returned.
+    /// An instance with another file or `on_state_loss: serve` that has vanished without a stop, and has not returned.
     pub(super) lost: Option<Arc<str>>,
     /// The next proposal has the wanted routing.
     pub(super) is_decided: bool,
@@ -103,9 +103,9 @@ impl RoutingNotes {
         let left = old.instances.iter().filter(|(name, _)| !new.instances.contains_key(*name));
         for (name, of) in &mut self.of {
             let objects = |report: &Report| {
-                report
-                    .routing_of(name)
-                    .is_some_and(|other| !other.is_leaving && other.wanted != of.report.wanted)
+                report.routing_of(name).is_some_and(|other| {
+                    !other.is_leaving && (report.serves_without_etcd || other.wanted != of.report.wanted)
+                })
             };
             let lost = left.clone().find(|(_, report)| objects(report)).map(|(instance, _)| instance.clone());
             of.lost = of.lost.take().filter(|instance| !new.instances.contains_key(instance)).or(lost);

@@ -165,7 +165,7 @@ impl Reconciler {
         let may_move = !moved.is_empty() || self.follows();
         if let Some(instance) = fleet.routing.of.get(name)?.lost.as_ref().filter(|_| may_move) {
             return Some(Err(format!(
-                "instance {instance} has failed with another file: start it, or restart the others to go on without it"
+                "instance {instance} has failed with another file, or serves without etcd: start it, or restart the others to go on without it"
             )));
         }
         let refused = moved.first().filter(|_| !all().all(|report| report.by_restart)).cloned();

@@ -2,6 +2,7 @@
 //!
 //! An instance without etcd cannot tell whether the others still decide. But it can only do harm while it reaches a cluster, so it reads
 //! the list there, and stops serving if it has missed a switch. The list never says which cluster to use.
+//! The last change of routes counts as a switch, with the time 0.
 
 use super::super::{
     events::{Event, Events},
@@ -18,7 +19,7 @@ use crate::{
 };
 use pointsman_core::{config::OnStateLoss, fleet::Lease, snapshot::Snapshot};
 use pointsman_socket::Dialer;
-use std::{sync::Arc, time::Duration};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -40,6 +41,9 @@ struct Witness {
     dialer: Dialer,
     snapshots: watch::Receiver<Arc<Snapshot>>,
     partition: Option<Partition>,
+    /// The generation of the last change of routes; 0: there was none.
+    rerouted: u64,
+    /// The list is written, or nobody can have missed anything in it.
     is_written: bool,
 }
 
@@ -57,8 +61,13 @@ impl Reconciler {
         let Some((newest, _)) = switches(&fleet.state, &chain.id).next() else { return };
         let is_alone = fleet.member.lease() == Lease::ServingWithout;
         notes.may_resume &= is_alone;
-        let purpose = (newest, is_alone);
-        if chain.clusters.len() < 2 || notes.witnesses.as_ref().is_some_and(|(known, _)| *known == purpose) {
+        let rerouted = fleet.state.routing(chain.id.virtual_cluster()).map_or(0, |stored| stored.since);
+        let (purpose, writes) = ((newest.max(rerouted), is_alone), chain.clusters.len() > 1 || rerouted > 0);
+        if notes.witnesses.as_ref().is_some_and(|(known, _)| *known == purpose) {
+            return;
+        }
+        if !writes && (!is_alone || chain.passthrough.is_some()) {
+            notes.witnesses = None;
             return;
         }
         let stop = CancellationToken::new();
@@ -71,7 +80,8 @@ impl Reconciler {
                 dialer: self.around.dialer.of(cluster),
                 snapshots: self.snapshots.subscribe(),
                 partition: None,
-                is_written: false,
+                rerouted,
+                is_written: !writes,
             };
             let run =
                 stop.clone().run_until_cancelled_owned(Box::pin(witness.run(is_alone, self.events.clone())));
@@ -96,7 +106,7 @@ impl Reconciler {
         if has_later {
             tracing::error!(
                 virtual_cluster = chain.id.name(),
-                "the fleet has switched without this instance"
+                "the fleet has switched or changed its routes without this instance"
             );
             fleet.member.on_missed_switch();
         } else if chain.machine.switching() && chain.machine.last() == Some(cluster) && !notes.may_resume {
@@ -140,13 +150,12 @@ impl Witness {
         }
     }
 
+    fn newest(&self) -> u64 {
+        self.switches[0].0.max(self.rerouted)
+    }
+
     fn report(&self, has_later: bool, events: &Events) {
-        events.send(Event::Witnessed(
-            self.chain.clone(),
-            self.cluster.clone(),
-            self.switches[0].0,
-            has_later,
-        ));
+        events.send(Event::Witnessed(self.chain.clone(), self.cluster.clone(), self.newest(), has_later));
     }
 
     /// Writes the list if the cluster lacks the newest switch. Returns whether it has a later one.
@@ -156,18 +165,24 @@ impl Witness {
             None => {
                 let cluster =
                     self.snapshots.borrow().clusters.iter().find(|c| c.name == self.cluster).cloned();
-                Partition::create(&self.dialer, &cluster.unwrap_or_default().bootstrap, &self.topic).await?
+                let servers = &cluster.unwrap_or_default().bootstrap;
+                match Partition::open(&self.dialer, servers, &self.topic).await? {
+                    Some(partition) => partition,
+                    None if self.is_written => return Ok(false),
+                    None => Partition::create(&self.dialer, servers, &self.topic).await?,
+                }
             }
         };
         let text = partition.read_copy().await?.unwrap_or_default();
         let listed: Vec<SwitchId> = serde_json::from_slice(&text).unwrap_or_default();
-        let later = listed.iter().position(|switch| *switch == self.switches[0]);
-        if later.is_none() && !self.is_written {
-            partition
-                .write_copy(&serde_json::to_vec(&self.switches).unwrap_or_default(), &own_name())
-                .await?;
+        let newest = listed.first().filter(|_| listed.contains(&self.switches[0])).map(|switch| switch.0);
+        if newest < Some(self.newest()) && !self.is_written {
+            let mut all = self.switches.clone();
+            all.extend((self.rerouted > all[0].0).then_some((self.rerouted, 0)));
+            all.sort_unstable_by_key(|switch| Reverse(switch.0));
+            partition.write_copy(&serde_json::to_vec(&all).unwrap_or_default(), &own_name()).await?;
         }
         (self.partition, self.is_written) = (Some(partition), true);
-        Ok(later.is_some_and(|count| count > 0))
+        Ok(newest > Some(self.newest()))
     }
 }
