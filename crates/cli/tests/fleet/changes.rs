@@ -238,3 +238,26 @@ async fn each_instance_lists_the_clients_connections_and_advice_of_all() {
     world.add_mute();
     world.until(0, |_| world.ask(0, &["advise"]).contains("instance mute is missing: no answer"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_user_is_deleted_for_all_virtual_clusters_with_its_file() {
+    let Some(mut world) = World::new("virtual clusters with one file of users").await else { return };
+    for user in ["admin", "alice"] {
+        pointsman(&world.scratch, &["users", "add", user, "-f", "users"], PASSWORD);
+    }
+    fs::set_permissions(world.scratch.0.join("users"), fs::Permissions::from_mode(0o400)).expect("set");
+    let other = SocketAddr::from((host(1), world.ports[0]));
+    let login = "    sasl: { mechanisms: [PLAIN], users_file: users, user_admins: [User:admin] }\n    \
+                 authorization: allow_everything\n";
+    world.add(1, PEERS, &format!("{login}  other:\n    listen: {other}\n    chain: [secondary]\n{login}"));
+    let log_in = || Raw::new(other, Some("alice")).offered();
+    world.until(0, |_| log_in().is_ok());
+
+    world.until(0, |_| {
+        world.call_as_admin(0, (51, 0), &deletion_of_alice());
+        world.stored_changes() > 0
+    });
+
+    world.until(0, |_| log_in().is_err_and(|why| why.contains("cannot log in")));
+}

@@ -73,9 +73,8 @@ pub(crate) fn watch(
     let keeper =
         writable.then(|| -> Keeper { Box::new(move |change, client| drop(sender.send((change, client)))) });
     let cell = Arc::new(AclsCell::new(super_users, open, keeper));
-    let shared = fleet
-        .filter(|_| writable)
-        .map(|changes| SharedFile::watch(Format::Acls, (&name, &acls_file), changes, tasks));
+    let shared =
+        fleet.filter(|_| writable).map(|changes| SharedFile::watch(Format::Acls, &acls_file, changes, tasks));
     let mut in_force = shared.as_ref().map(|shared| shared.subscribe());
     let mut file = RulesFile {
         shared,

@@ -126,7 +126,7 @@ pub(crate) fn watch(
         .users_file
         .as_ref()
         .zip(fleet)
-        .map(|(path, changes)| SharedFile::watch(Format::Users, (&name, path), changes, tasks));
+        .map(|(path, changes)| SharedFile::watch(Format::Users, path, changes, tasks));
     let mut in_force = in_fleet.as_ref().map(|file| file.subscribe());
     let (mut seen, first) = (stamps(&sasl), realm(&sasl, in_fleet.as_deref(), seed, &fetched, clock));
     if let Err(fault) = &first {

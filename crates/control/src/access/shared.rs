@@ -28,7 +28,8 @@ const MARK: &str = "# Has the changes of the fleet up to version ";
 pub(crate) struct SharedFile {
     format: Format,
     path: PathBuf,
-    section: String,
+    /// Those of all virtual clusters with this file. Otherwise each would take what another one writes into it for an edit.
+    sections: Vec<String>,
     changes: Arc<Changes>,
     runtime: Handle,
     local: Mutex<Local>,
@@ -52,22 +53,20 @@ struct Local {
     read: Option<Stamp>,
     seen: Option<Stamp>,
     /// The changes that are in force.
-    changes: Arc<Section>,
+    changes: Section,
+    /// The sections that they were made of.
+    parts: Vec<Arc<Section>>,
     is_written: bool,
 }
 
 impl SharedFile {
     /// Reads the file now, and follows it and the fleet.
-    pub(crate) fn watch(
-        format: Format,
-        (name, path): (&str, &Path),
-        changes: &Arc<Changes>,
-        tasks: &Tasks,
-    ) -> Arc<Self> {
+    pub(crate) fn watch(format: Format, path: &Path, changes: &Arc<Changes>, tasks: &Tasks) -> Arc<Self> {
+        let owners = changes.virtual_clusters.iter().filter(|of| format.path(&of.security) == Some(path));
         let file = Arc::new(Self {
             format,
             path: path.into(),
-            section: format!("{}/{name}", format.word()),
+            sections: owners.map(|of| format!("{}/{}", format.word(), of.name)).collect(),
             changes: changes.clone(),
             runtime: Handle::current(),
             local: Mutex::default(),
@@ -114,7 +113,7 @@ impl SharedFile {
         let is_steady = std::mem::replace(&mut local.seen, stamp) == stamp || is_last;
         if stamp != local.read && is_steady {
             self.read(local);
-        } else if !Arc::ptr_eq(&local.changes, &self.changes.section(&self.section)) {
+        } else if !self.parts().iter().map(Arc::as_ptr).eq(local.parts.iter().map(Arc::as_ptr)) {
             self.publish(local);
         }
         while local.merge.as_ref().is_some_and(Merge::has_edits) {
@@ -156,7 +155,7 @@ impl SharedFile {
         match (content, &mut local.merge) {
             (Ok(content), Some(merge)) => merge.read(content),
             (Ok(content), None) => {
-                let changes = self.changes.section(&self.section);
+                let changes = latest(&self.parts());
                 let merge = local.merge.insert(Merge::new(content, &changes));
                 if let count @ 1.. = differing(&merge.file.lines, &merge.in_force(&changes)).count() {
                     tracing::info!(
@@ -173,7 +172,8 @@ impl SharedFile {
     }
 
     fn publish(&self, local: &mut Local) {
-        (local.changes, local.is_written) = (self.changes.section(&self.section), false);
+        local.parts = self.parts();
+        (local.changes, local.is_written) = (latest(&local.parts), false);
         let lines = local.merge.as_mut().map(|merge| {
             let overruled = merge.settle(&local.changes);
             if let Some(name) = overruled.first() {
@@ -201,7 +201,7 @@ impl SharedFile {
             self.publish(local);
             let merge = local.merge.as_mut().ok_or_else(|| local.fault.clone().unwrap_or_default())?;
             let (new, result) = make(merge, &local.changes)?;
-            if self.runtime.block_on(turn.write(&self.section, new.clone()))? {
+            if self.runtime.block_on(turn.write(&self.sections, &new))? {
                 merge.stored(&new, are_edits);
                 self.publish(local);
                 return Ok(result);
@@ -235,6 +235,10 @@ impl SharedFile {
         Ok(())
     }
 
+    fn parts(&self) -> Vec<Arc<Section>> {
+        self.sections.iter().map(|section| self.changes.section(section)).collect()
+    }
+
     fn text(&self) -> Result<String, String> {
         text_file::read_up_to(&self.path, self.format.max_bytes()).map_err(|error| error.to_string())
     }
@@ -248,6 +252,17 @@ impl fmt::Debug for SharedFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SharedFile").field("path", &self.path).finish_non_exhaustive()
     }
+}
+
+/// The last change of each name in any of the sections.
+fn latest(sections: &[Arc<Section>]) -> Section {
+    let mut all = Section::new();
+    for (name, change) in sections.iter().flat_map(|section| section.iter()) {
+        if all.get(name).is_none_or(|known| known.version < change.version) {
+            all.insert(name.clone(), change.clone());
+        }
+    }
+    all
 }
 
 /// Whether a file can be replaced, and its mode does not forbid that.

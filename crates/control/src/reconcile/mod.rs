@@ -223,7 +223,7 @@ pub async fn start(mut startup: Startup) -> Result<ControlPlane, StartError> {
         let state = state.map_err(StartError::OneLog)?.unwrap_or_default();
         migration::check_start(&startup.config, Some(&state)).map_err(StartError::OneLog)?;
         fleet::check_conversion(&startup.config, &state, &joined.first.view).map_err(StartError::OneLog)?;
-        let shared = Box::pin(Shared::open(etcd, joined.name())).await?;
+        let shared = Box::pin(Shared::open(etcd, &startup.config, joined.name())).await?;
         return Ok(launch(
             startup,
             Arc::new(Forgotten),
@@ -351,14 +351,17 @@ struct Shared {
 }
 
 impl Shared {
-    async fn open(etcd: &EtcdConfig, instance: &Arc<str>) -> Result<Self, StartError> {
+    async fn open(etcd: &EtcdConfig, config: &Config, instance: &Arc<str>) -> Result<Self, StartError> {
         if !etcd.fleet.as_ref().is_some_and(FleetConfig::shares_changes) {
             return Ok(Self::default());
         }
         let unreadable = |why| {
             StateError::Etcd(EtcdError { prefix: etcd.prefix.clone(), problem: EtcdProblem::Unreadable(why) })
         };
-        let changes = Changes::load(etcd).await.map_err(unreadable).map_err(StartError::State)?;
+        let changes = Changes::load(etcd, config.virtual_clusters.clone())
+            .await
+            .map_err(unreadable)
+            .map_err(StartError::State)?;
         Ok(Self { changes: Some(changes), archive: Some(Arc::new(Archive::new(etcd, instance.clone()))) })
     }
 }

@@ -6,10 +6,10 @@ use pointsman_core::{
         acl::Entry,
         auth::users::{Users, edited},
     },
-    config::acls,
+    config::{Security, acls},
     limits::{MAX_ACLS_FILE, MAX_CONFIG},
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Format {
@@ -23,6 +23,16 @@ impl Format {
         match self {
             Self::Users => "users",
             Self::Acls => "acls",
+        }
+    }
+
+    /// The file of a virtual cluster, if a fleet shares its changes.
+    pub(super) fn path(self, of: &Security) -> Option<&Path> {
+        match self {
+            Self::Users => of.sasl.as_ref()?.users_file.as_deref(),
+            Self::Acls => {
+                of.authorization.rules().filter(|rules| rules.writable).map(|rules| &*rules.acls_file)
+            }
         }
     }
 

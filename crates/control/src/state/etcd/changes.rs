@@ -13,7 +13,7 @@ use super::{
 };
 use crate::tasks::Tasks;
 use pointsman_core::{
-    config::EtcdConfig,
+    config::{EtcdConfig, VirtualClusterConfig},
     limits::{
         ETCD_OPERATIONS, ETCD_TIMEOUT, FLEET_CHANGE, FLEET_CHANGES, FLEET_CHANGES_PAGE, FLEET_CHANGES_POLL,
     },
@@ -47,6 +47,8 @@ pub(crate) type Section = BTreeMap<String, Change>;
 type Batch = BTreeMap<(String, String), Change>;
 
 pub(crate) struct Changes {
+    /// As they were at the start. Several can have the same file of users or ACLs.
+    pub(crate) virtual_clusters: Vec<VirtualClusterConfig>,
     client: Client,
     prefix: String,
     head: tokio::sync::Mutex<Head>,
@@ -74,10 +76,18 @@ pub(crate) struct Turn<'a>(&'a Changes, tokio::sync::MutexGuard<'a, Head>);
 
 impl Changes {
     /// Reads all changes. No client may be served without them.
-    pub(crate) async fn load(config: &EtcdConfig) -> Result<Arc<Self>, String> {
+    pub(crate) async fn load(
+        config: &EtcdConfig,
+        virtual_clusters: Vec<VirtualClusterConfig>,
+    ) -> Result<Arc<Self>, String> {
         let (head, memory) = Default::default();
-        let changes =
-            Arc::new(Self { client: Client::new(config), prefix: config.prefix.clone(), head, memory });
+        let changes = Arc::new(Self {
+            virtual_clusters,
+            client: Client::new(config),
+            prefix: config.prefix.clone(),
+            head,
+            memory,
+        });
         changes.begin().await?;
         Ok(changes)
     }
@@ -198,14 +208,16 @@ impl Changes {
 }
 
 impl Turn<'_> {
-    /// Stores changes of a section. Returns false if another instance came first, so that they have to be made again.
-    pub(crate) async fn write(mut self, section: &str, changes: Section) -> Result<bool, String> {
-        let batch: Batch =
-            changes.into_iter().map(|(name, change)| ((section.to_owned(), name), change)).collect();
-        batch
-            .iter()
-            .enumerate()
-            .try_for_each(|(before, (key, change))| self.0.memory().check_room(key, change, before))?;
+    /// Stores the same changes in each section. Returns false if another instance came first, so that they have to be made again.
+    pub(crate) async fn write(mut self, sections: &[String], changes: &Section) -> Result<bool, String> {
+        let mut batch = Batch::new();
+        for section in sections {
+            for (before, (name, change)) in changes.iter().enumerate() {
+                let key = (section.clone(), name.clone());
+                self.0.memory().check_room(&key, change, before)?;
+                batch.insert(key, change.clone());
+            }
+        }
         self.0.write(&mut self.1, batch).await.map_err(|fault| fault.to_string())
     }
 
