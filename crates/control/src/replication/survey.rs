@@ -140,6 +140,15 @@ impl Survey {
                 (of.owner, of.due, of.cursor, of.fault) = (owner, Now::ZERO, None, None);
             }
         }
+        drop(partitions);
+        // At a failover a topic that another instance has created must not seem deleted.
+        let known = link.target.cluster.topology.load();
+        let unknown =
+            topology.topics.keys().filter(|topic| !known.topics.contains_key(*topic) && has_places(topic));
+        let unknown: Vec<Arc<str>> = unknown.cloned().collect();
+        if !view.share.leads && !unknown.is_empty() && view.up.contains(&link.target.id) {
+            (link.target.look_up)(&unknown);
+        }
         self.configured.retain(|topic, _| has_places(topic) && count(topic) > 0);
     }
 

@@ -79,6 +79,8 @@ impl Reconciler {
         });
         let new = self.clusters.iter().find(|c| *c.config.name == **to && switch.returns_tables(logs.logs()));
         let new_ends = new.map(|new| new.poller.asker().present_ends());
+        let target = self.clusters.iter().find(|c| *c.config.name == **to && switch.in_sync.is_some());
+        let (target, known) = (target.map(|new| new.shared.clone()), logs.topics.clone());
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         let Some(logs) = &mut self.chains[at].one_log else { return };
@@ -114,6 +116,11 @@ impl Reconciler {
                 Some(ends) => ends,
                 None => copied.await,
             };
+            // A new leader may only now have learnt of a topic that the former one has created there.
+            if let Some((target, holding)) = target.zip(switch.live.get_mut(&switch.to)) {
+                let deleted = known.deleted(switch.to, &target.topology.load());
+                holding.deleted.retain(|topic| deleted.contains(topic));
+            }
             switch.take_copied_ends(&before, &copied.known);
             (switch.settled, switch.has_overdue_copies) = (copied.settled, has_overdue_copies);
             report_passed_over(&switch, &before, &mut topics);
