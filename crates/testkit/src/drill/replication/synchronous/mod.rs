@@ -140,7 +140,10 @@ impl Play<'_> {
             load.wait_progress(self.stage)?;
             match check {
                 Check::Standby => self.disturb_standby(&load)?,
-                Check::Control => self.stage.clusters[self.active].restart(&[0])?,
+                Check::Control => {
+                    self.stage.clusters[self.active].restart(&[0])?;
+                    self.stage.clusters[self.active].wait_ready()?;
+                }
                 _ => self.destroy(round, check == Check::Instance)?,
             }
         }
