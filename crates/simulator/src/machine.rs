@@ -20,7 +20,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(86_400);
 /// All processes, by name.
 pub(crate) struct Machine {
     processes: BTreeMap<String, Process>,
-    rng: Rng,
+    pub(crate) rng: Rng,
     /// The longest usual latency.
     latency: Duration,
 }
@@ -83,6 +83,11 @@ impl Machine {
                 blocking.run();
             });
         }
+    }
+
+    /// Ends the blocking threads, which a fork would lose. Returns whether all have ended.
+    pub(crate) fn end_threads(&self) -> bool {
+        self.processes.values().all(|process| process.blocking.end())
     }
 
     /// Runs the process that is due first. If there is none until the deadline, it moves the clock there and returns false.

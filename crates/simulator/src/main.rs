@@ -5,6 +5,7 @@
 
 mod applications;
 mod etcd;
+mod family;
 mod http;
 mod instance;
 mod log;
@@ -21,10 +22,16 @@ mod sys;
 
 use clap::Parser;
 use pointsman_core::log::synchronous::Rule;
-use std::{collections::BTreeMap, io, num::NonZero, ops::Range, process::ExitCode, thread, time::Instant};
-
-/// The exit code of a seed's process that has printed its faults.
-const FAILED: i32 = 1;
+use seed::Manner;
+use std::{
+    collections::BTreeMap,
+    io,
+    num::NonZero,
+    ops::Range,
+    process::{self, ExitCode, ExitStatus},
+    thread,
+    time::Instant,
+};
 
 /// Runs Pointsman with brokers, clients and faults on a virtual clock, and judges by the records.
 #[derive(Parser)]
@@ -61,38 +68,44 @@ fn main() -> io::Result<ExitCode> {
             ));
         }
     }
+    let manner = Manner {
+        shown: options.log,
+        ignores_permit: options.without_permit,
+        reports_all: options.seed.is_some(),
+    };
     let passed = match options.seed {
         Some(seed) => {
             sys::process::pin(0);
-            let outcome = seed::run(seed, options.log, options.without_permit)?;
-            print!("{}", outcome.report);
-            outcome.has_passed
+            seed::run(&[seed], manner)?
         }
-        None => run_all(
-            &options.seeds,
-            options.jobs.map_or_else(thread::available_parallelism, Ok)?,
-            options.without_permit,
-        )?,
+        None => {
+            run_all(&options.seeds, options.jobs.map_or_else(thread::available_parallelism, Ok)?, manner)?
+        }
     };
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Each seed gets a new process, so that no global state of an earlier one can change it.
-fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>, ignores_permit: bool) -> io::Result<bool> {
+fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>, manner: Manner) -> io::Result<bool> {
     sys::process::move_code_to_huge_pages();
     let (started, count, mut failed) = (Instant::now(), seeds.end - seeds.start, 0);
-    let (mut seeds, mut idle, mut running) = (seeds.clone(), Vec::from_iter(0..jobs.get()), BTreeMap::new());
-    while !seeds.is_empty() || !running.is_empty() {
-        for (job, seed) in idle.drain(..).zip(&mut seeds) {
-            running.insert(sys::process::fork(|| run_child(job, seed, ignores_permit))?, (job, seed));
+    let mut all = Vec::from_iter(seeds.clone());
+    all.sort_by_key(|seed| setup::start_of(*seed));
+    // The seed of a start does not branch.
+    let families = all.chunk_by(|one, next| {
+        setup::start_of(*one) == setup::start_of(*next) && setup::start_of(*one) != *one
+    });
+    let mut families = families.flat_map(|seeds| seeds.chunks(family::LARGEST)).peekable();
+    let (mut idle, mut running) = (Vec::from_iter(0..jobs.get()), BTreeMap::new());
+    while families.peek().is_some() || !running.is_empty() {
+        for (job, seeds) in idle.drain(..).zip(&mut families) {
+            let Some(child) = sys::process::split()? else { run_child(job, seeds, manner) };
+            running.insert(child, (job, seeds));
         }
         let (child, status) = sys::process::wait()?;
-        let Some((job, seed)) = running.remove(&child) else { continue };
+        let Some((job, seeds)) = running.remove(&child) else { continue };
         idle.push(job);
-        failed += u64::from(!status.success());
-        if !matches!(status.code(), Some(0 | FAILED)) {
-            println!("seed {seed} fails without a result: {status}");
-        }
+        failed += u64::from(count_failures(seeds, status));
     }
     println!(
         "{failed} of {count} seeds failed, {:.2} seeds per second",
@@ -101,15 +114,23 @@ fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>, ignores_permit: bool) -> io
     Ok(failed == 0)
 }
 
-/// Returns the exit code.
-fn run_child(job: usize, seed: u64, ignores_permit: bool) -> i32 {
+/// Exits with the number of seeds that have failed.
+fn run_child(job: usize, seeds: &[u64], manner: Manner) -> ! {
     sys::process::pin(job);
-    match seed::run(seed, None, ignores_permit) {
-        Ok(outcome) if outcome.has_passed => return 0,
-        Ok(outcome) => print!("{}", outcome.report),
-        Err(error) => println!("seed {seed} fails without a result: {error}"),
-    }
-    FAILED
+    let result = seed::run(seeds, manner)
+        .inspect_err(|error| println!("seeds {seeds:?} fail without a result: {error}"));
+    process::exit(if matches!(result, Ok(true)) { 0 } else { i32::try_from(seeds.len()).unwrap_or(1) })
+}
+
+/// How many of the seeds of a process have failed.
+fn count_failures(seeds: &[u64], status: ExitStatus) -> u8 {
+    let all = u8::try_from(seeds.len()).unwrap_or(u8::MAX);
+    status.code().and_then(|code| u8::try_from(code).ok()).filter(|failed| *failed <= all).unwrap_or_else(
+        || {
+            println!("seeds {seeds:?} fail without a result: {status}");
+            all
+        },
+    )
 }
 
 fn range(text: &str) -> Result<Range<u64>, &'static str> {

@@ -1,7 +1,7 @@
 //! Episodes of a fleet with peers, and what must hold: one cluster acknowledges, traffic outlives etcd, and everything recovers.
 
 use crate::{
-    log,
+    family, log,
     setup::{self, Setup},
     stage::{PATIENCE, Stage},
     sys,
@@ -54,6 +54,7 @@ impl Trial {
 
     fn play_lean(&mut self, stage: &mut Stage) -> Result<(), String> {
         self.await_settled(stage)?;
+        family::branch(stage)?;
         let chain = stage.rng.below(stage.setup.chains.len());
         self.episode(stage, chain, stage.setup.chains[chain][0])?;
         if stage.rng.chance(5) {

@@ -1,9 +1,9 @@
-//! One seed in this process: draws the day, plays it and reports the result.
+//! One seed or one [`family`] in this process: draws the day, plays it and reports the result.
 
 use crate::{
-    log, peers, plan,
+    family, log, peers, plan,
     play::Play,
-    setup::{Setup, Synchronous},
+    setup::{self, Setup, Synchronous},
     sys,
 };
 use pointsman_control::clock::Clock;
@@ -17,13 +17,22 @@ const STACK: usize = 64 << 20;
 /// On a disk, each replacement of the state file starts a write.
 const IN_MEMORY: &str = "/dev/shm";
 
-pub(crate) struct Outcome {
-    pub(crate) has_passed: bool,
-    /// Whole lines, for one write.
-    pub(crate) report: String,
+/// How seeds are run.
+#[derive(Clone, Copy)]
+pub(crate) struct Manner {
+    /// The level of the log that is printed.
+    pub(crate) shown: Option<Level>,
+    pub(crate) ignores_permit: bool,
+    /// A seed that passes is reported too.
+    pub(crate) reports_all: bool,
 }
 
-pub(crate) fn run(seed: u64, shown: Option<Level>, ignores_permit: bool) -> io::Result<Outcome> {
+/// Runs seeds with a common start, and prints their reports. Returns whether they have passed, unless they [branch](family::branch).
+pub(crate) fn run(seeds: &[u64], manner: Manner) -> io::Result<bool> {
+    let seed = seeds[0];
+    if setup::start_of(seed) != seed {
+        family::expect(seeds);
+    }
     pointsman_socket::raise_limit()?;
     let memory = Some(PathBuf::from(IN_MEMORY)).filter(|path| path.is_dir());
     let directory =
@@ -32,13 +41,15 @@ pub(crate) fn run(seed: u64, shown: Option<Level>, ignores_permit: bool) -> io::
     drop(fs::remove_dir_all(&directory));
     fs::create_dir(&directory)?;
     env::set_current_dir(&directory)?;
-    let outcome =
-        thread::Builder::new().stack_size(STACK).spawn(move || simulate(seed, shown, ignores_permit))?.join();
+    let outcome = thread::Builder::new()
+        .stack_size(STACK)
+        .spawn(move || simulate(setup::start_of(seed), manner))?
+        .join();
     fs::remove_dir_all(&directory)?;
     outcome.map_err(|_| io::Error::other("the simulator has panicked"))
 }
 
-fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
+fn simulate(seed: u64, Manner { shown, ignores_permit, reports_all }: Manner) -> bool {
     sys::enter(seed);
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
@@ -48,7 +59,7 @@ fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
     let played = panic::catch_unwind(|| play(&setup, &steps, rng)).unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));
     faults.extend(log::fault());
-    let has_passed = faults.is_empty();
+    let (has_passed, seed) = (faults.is_empty(), family::chosen().unwrap_or(seed));
     let mut lines = vec![format!("seed {seed} {}: {summary}", if has_passed { "passes" } else { "fails" })];
     lines.extend(faults.iter().map(|fault| format!("  {fault}")));
     if !has_passed || shown.is_some() {
@@ -59,7 +70,15 @@ fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
         let flag = off.map_or(flag.to_owned(), |(name, _)| format!("{flag} --without {name}"));
         lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag} --log info\n"));
     }
-    Outcome { has_passed, report: lines.join("\n") + "\n" }
+    if reports_all || !has_passed {
+        // One write, because other processes print too.
+        let report = lines.join("\n") + "\n";
+        print!("{report}");
+    }
+    if family::chosen().is_some() {
+        process::exit((!has_passed).into());
+    }
+    has_passed
 }
 
 /// A summary, and the faults.

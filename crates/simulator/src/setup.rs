@@ -24,6 +24,8 @@ const RICH_EVERY: u64 = 500;
 const ALL_RICH: u64 = 3_900_000;
 /// Seeds from this one on have synchronous replication. The rich ones stand among them as among [`PEERS`].
 const SYNCHRONOUS: u64 = 4_000_000;
+/// Lean seeds of each kind have so many different starts.
+const STARTS: u64 = 4 * RICH_EVERY;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
 static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
@@ -293,6 +295,15 @@ impl Setup {
             }
         }
     }
+}
+
+/// The seed that draws the set-up and the start of this one.
+pub(crate) fn start_of(seed: u64) -> u64 {
+    let first = if seed >= SYNCHRONOUS { SYNCHRONOUS } else { PEERS.start };
+    let lean = seed
+        .checked_sub(first)
+        .filter(|number| *number < ALL_RICH - PEERS.start && !number.is_multiple_of(RICH_EVERY));
+    lean.map_or(seed, |number| first + number % STARTS)
 }
 
 fn host(instance: usize) -> String {

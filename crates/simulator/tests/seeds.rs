@@ -45,7 +45,7 @@ fn two_clusters_that_acknowledge_one_partition_are_found() {
 
 #[test]
 fn a_seed_gives_the_same_history_again() {
-    for seed in ["0", "3000001"] {
+    for seed in ["0", "3002001", "4002002"] {
         let run = || simulate(&["--seed", seed, "--log", "debug"]);
         assert_eq!(run(), run());
     }
@@ -80,6 +80,12 @@ fn each_rule_of_synchronous_replication_is_missed() {
             (first..).step_by(step).take(450).map(|seed: u64| seed.to_string()).find(fails).expect(rule);
         assert!(simulate(&["--seed", &seed]).contains(" passes: "), "{rule}");
     }
+}
+
+#[test]
+fn seeds_with_a_common_start_differ_after_it() {
+    let summary = |seed: &str| simulate(&["--seed", seed]).replace(seed, "");
+    assert_ne!(summary("4002002"), summary("4004002"));
 }
 
 #[test]

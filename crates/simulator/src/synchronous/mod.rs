@@ -4,7 +4,7 @@ mod clients;
 mod history;
 
 use crate::{
-    log,
+    family, log,
     plan::Fault,
     setup::{Setup, Synchronous},
     stage::{PATIENCE, Stage},
@@ -87,6 +87,7 @@ impl Day {
         self.wait("the standby is not in sync", |chain| {
             chain["one_log"]["synchronous"]["protected"] == true
         })?;
+        family::branch(&mut self.stage)?;
         let transacts = self.stage.setup.synchronous == Some(Synchronous::Transactions);
         let (rng, latency) = (&mut self.stage.rng, self.stage.setup.latency);
         let all = [

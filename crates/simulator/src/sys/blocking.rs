@@ -5,11 +5,14 @@
 use libc::{c_long, c_void};
 use std::{
     cell::OnceCell,
-    mem, ptr,
+    mem,
+    path::Path,
+    ptr,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicPtr, AtomicU32, Ordering::SeqCst},
+        atomic::{AtomicBool, AtomicI32, AtomicPtr, AtomicU32, Ordering::SeqCst},
     },
+    thread,
 };
 
 const SCHEDULER: u32 = 0;
@@ -29,6 +32,10 @@ pub(crate) struct Blocking {
     /// Who runs: [`SCHEDULER`] or [`THREAD`].
     turn: AtomicU32,
     is_new: AtomicBool,
+    /// Its next wait times out, which ends it.
+    is_dismissed: AtomicBool,
+    /// The kernel's id of the thread.
+    id: AtomicI32,
     /// The futex on which the thread waits, or null.
     futex: AtomicPtr<AtomicU32>,
     expected: AtomicU32,
@@ -42,6 +49,8 @@ impl Blocking {
 
     pub(crate) fn on_start(self: &Arc<Self>) {
         OWN.with(|own| drop(own.set(self.clone())));
+        // SAFETY: it takes nothing.
+        self.id.store(unsafe { libc::gettid() }, SeqCst);
         self.await_turn(THREAD);
     }
 
@@ -64,6 +73,24 @@ impl Blocking {
             self.pass_turn(THREAD);
             self.await_turn(SCHEDULER);
         }
+    }
+
+    /// Lets the thread finish its work and end. Returns whether it has. Tokio starts another for the next work.
+    pub(crate) fn end(&self) -> bool {
+        self.run();
+        if self.futex.swap(ptr::null_mut(), SeqCst).is_null() {
+            return true;
+        }
+        self.is_dismissed.store(true, SeqCst);
+        self.pass_turn(THREAD);
+        self.await_turn(SCHEDULER);
+        let (has_stopped, task) =
+            (self.futex.load(SeqCst).is_null(), format!("/proc/self/task/{}", self.id.load(SeqCst)));
+        // Its destructors may take locks.
+        while has_stopped && Path::new(&task).exists() {
+            thread::yield_now();
+        }
+        has_stopped
     }
 
     fn await_work(&self, futex: *mut AtomicU32, expected: u32) {
@@ -102,6 +129,12 @@ fn real() -> Syscall {
     }
 }
 
+/// Tokio keeps the handle of an ended thread, and after a fork the C library reuses its memory.
+#[unsafe(no_mangle)]
+extern "C" fn pthread_detach(_: libc::pthread_t) -> libc::c_int {
+    0
+}
+
 /// The arguments have the names of those of `futex`. Linux passes a variadic integer like a fixed one.
 #[unsafe(no_mangle)]
 #[expect(clippy::cast_possible_truncation, reason = "these arguments of `futex` have 32 bits")]
@@ -121,7 +154,11 @@ unsafe extern "C" fn syscall(
         && let Ok(Some(own)) = OWN.try_with(|own| own.get().cloned())
     {
         own.await_work(futex, value as u32);
-        return 0;
+        return if own.is_dismissed.swap(false, SeqCst) {
+            super::network::fail(libc::ETIMEDOUT).into()
+        } else {
+            0
+        };
     }
     // SAFETY: the caller's arguments.
     unsafe { real()(number, futex, operation, value, timeout, other, mask) }

@@ -75,6 +75,13 @@ pub(crate) fn enter(seed: u64) {
     SIMULATION.get_or_init(|| Mutex::new(Simulation { rng: Rng::new(!seed), digest: DefaultHasher::new() }));
 }
 
+/// Continues the simulation with another seed, in a new process.
+pub(crate) fn reseed(seed: u64) {
+    // SAFETY: it takes a number.
+    unsafe { libc::alarm(REAL_LIMIT) };
+    simulation().into_iter().for_each(|mut simulation| simulation.rng = Rng::new(!seed));
+}
+
 fn simulation() -> Option<MutexGuard<'static, Simulation>> {
     SIMULATION.get().map(|simulation| simulation.lock().unwrap_or_else(PoisonError::into_inner))
 }

@@ -2,21 +2,14 @@
 
 use super::memory::HUGE_PAGE;
 use libc::{cpu_set_t, pid_t};
-use std::{
-    fs, io, mem,
-    ops::Range,
-    os::unix::process::ExitStatusExt,
-    process::{self, ExitStatus},
-    ptr,
-};
+use std::{fs, io, mem, ops::Range, os::unix::process::ExitStatusExt, process::ExitStatus, ptr};
 
-/// Runs `child` in a copy of this process, which exits with its result. The caller must be the only thread.
-pub(crate) fn fork(child: impl FnOnce() -> i32) -> io::Result<pid_t> {
-    // SAFETY: no other thread can hold a lock.
+/// Copies this process, and returns the id of the copy, or `None` in it. Other threads must be waiting without a lock.
+pub(crate) fn split() -> io::Result<Option<pid_t>> {
+    // SAFETY: see above.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
-        0 => process::exit(child()),
-        id => Ok(id),
+        id => Ok((id != 0).then_some(id)),
     }
 }
 
