@@ -108,7 +108,7 @@ pub(super) async fn run(
                 (open, rounds) = (Some((beacon, places)), rounds + 1);
             }
             (_, Some((beacon, places))) => {
-                drop(write(&Beacon { serves: None, ..beacon }, &places, &dialer).await)
+                drop(write(&Beacon { serves: None, ..beacon }, &places, &dialer).await);
             }
             (Duty::Await(awaited, places), None) => {
                 let all = read(&places, &dialer, COPY_TIMEOUT).await;

@@ -111,7 +111,7 @@ impl Lanes {
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
         let (kind, batch_bytes) = (copying.kind(link, &log.0), Some(copying.packing.batch_bytes));
         link.edit(log, |of| {
-            (of.owner, of.cursor, of.batch_bytes) = (Owner::Lane, Some(copying.cursor), batch_bytes)
+            (of.owner, of.cursor, of.batch_bytes) = (Owner::Lane, Some(copying.cursor), batch_bytes);
         });
         copying.mark(link, log);
         let lane = self.0.entry((holder.id, nodes, kind)).or_insert_with(|| {

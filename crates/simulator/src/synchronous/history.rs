@@ -68,7 +68,7 @@ impl History {
             match (has_offset, parts(value)) {
                 (true, 0 | 1) => faults.push(format!("{value} has its offset without its records")),
                 (false, 1..) if !has_crashed => {
-                    faults.push(format!("{value} has records without its offset"))
+                    faults.push(format!("{value} has records without its offset"));
                 }
                 _ => {}
             }

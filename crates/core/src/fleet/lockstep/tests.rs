@@ -112,7 +112,7 @@ impl Fleet {
         for (to, sent) in [1, 0].into_iter().zip(sent) {
             match sent {
                 Poll::Ready(Some(message)) if self.loses_updates && !message.updates.is_empty() => {
-                    *links = None
+                    *links = None;
                 }
                 Poll::Ready(Some(message)) if open.map(|link| link.process) == others => {
                     _ = ends[to].receive(open[to], &message, now, now);
