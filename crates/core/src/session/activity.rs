@@ -54,13 +54,13 @@ impl Session {
     }
 
     /// Records the client's library from an ApiVersions request, and takes its quirks.
-    pub(super) fn note_software(&mut self, request: Option<&Struct>) {
+    pub(super) fn note_software(&mut self, request: Option<&Struct>, client_id: &[u8]) {
         let software =
             request.map(|body| (body.str("ClientSoftwareName"), body.str("ClientSoftwareVersion")));
         if let Some((name, version)) = software {
             self.activity.tracker.software(name, version);
         }
-        self.client.quirks = Quirks::of_software(software);
+        self.client.quirks = Quirks::of_software(software, &String::from_utf8_lossy(client_id));
     }
 
     /// Records the topics or the group of a consumer's translated request.

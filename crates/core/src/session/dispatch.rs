@@ -182,7 +182,7 @@ impl Session {
             ApiKey::SASL_AUTHENTICATE => self.authenticate(id, frame, request.now, request.out),
             _ => {
                 let asked = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
-                self.note_software(asked.as_ref());
+                self.note_software(asked.as_ref(), header::client_id(&frame[4..]).unwrap_or_default());
                 let asked = asked.unwrap_or_default();
                 let of = &self.virtual_cluster;
                 let offer = || k18_api_versions::response(&of.api_versions, request.version);

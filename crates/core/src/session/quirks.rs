@@ -2,7 +2,7 @@
 //!
 //! Only this file tells libraries apart. Other code asks for a behaviour. A workaround that suits every client needs no entry.
 
-use crate::{limits, support::error};
+use crate::{limits, rules::transactions, support::error};
 use pointsman_wire::ApiKey;
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ pub(crate) struct Quirks {
     /// It waits longer for a Produce than the time-out in that request. So it can be held for longer.
     pub(crate) outwaits_timeout: bool,
     throttling: Throttling,
+    /// It dies of an error that asks for an abort, but starts over with a new producer when it is fenced.
+    needs_fencing: bool,
 
     /// It reports a lost membership to its application, but not a rebalance. So it gets REBALANCE_IN_PROGRESS for UNKNOWN_MEMBER_ID.
     pub(crate) reports_lost_membership: bool,
@@ -76,6 +78,8 @@ const OTHER: Quirks = Quirks {
     gives_up_batches: false,
     outwaits_timeout: false,
     throttling: Throttling::All,
+    needs_fencing: false,
+
     reports_lost_membership: false,
     commits_on_other_connection: false,
     hides_positions: false,
@@ -94,6 +98,8 @@ const OTHER: Quirks = Quirks {
 };
 
 const JAVA: Quirks = Quirks { follows_leader_hint: true, fetches_past_log_end: true, ..OTHER };
+
+const KAFKA_STREAMS: Quirks = Quirks { needs_fencing: true, ..JAVA };
 
 const LIBRDKAFKA: Quirks = Quirks {
     pauses_at_unknown_member: true,
@@ -155,11 +161,13 @@ pub(crate) const SILENT: Quirks = Quirks {
 
 impl Quirks {
     /// By `ClientSoftwareName` and `ClientSoftwareVersion` of an ApiVersions request; `None`: that cannot be read.
-    pub(crate) fn of_software(software: Option<(&str, &str)>) -> &'static Self {
+    pub(crate) fn of_software(software: Option<(&str, &str)>, client_id: &str) -> &'static Self {
         let Some((name, version)) = software else { return &OTHER };
         let numbers = version.trim_start_matches('v').split(['.', '-']).take(3);
         let numbers = numbers.map_while(|number| number.parse::<u32>().ok());
         match name {
+            // Streams appends the name of the thread to any client id.
+            "apache-kafka-java" if client_id.contains("-StreamThread-") => &KAFKA_STREAMS,
             "apache-kafka-java" => &JAVA,
             "librdkafka" => &LIBRDKAFKA,
             // Confluent's bindings give their own names.
@@ -184,6 +192,11 @@ impl Quirks {
     /// Whether a batch that has to wait gets a leader hint, in this version of Produce.
     pub(crate) fn needs_leader_hint(&self, version: i16) -> bool {
         self.needs_leader_hint && version >= LEADER_HINTS
+    }
+
+    /// The error for a request of a transaction that cannot be completed.
+    pub(crate) fn lost_transaction(&self, key: ApiKey, version: i16) -> i16 {
+        if self.needs_fencing { error::INVALID_PRODUCER_EPOCH } else { transactions::lost(key, version) }
     }
 
     /// Whether the client retries this request at once only after UNKNOWN_MEMBER_ID, and pauses after the other errors of a switch.

@@ -110,6 +110,29 @@ fn after_a_switch_nothing_of_a_transaction_reaches_the_other_cluster() {
     assert!(rig.session.accepts() && rig.close.is_none());
 }
 
+/// Any other error ends its thread, and by default the application.
+#[test]
+fn streams_is_fenced_when_its_transaction_is_lost() {
+    for (client_id, is_fenced) in [("tally-7-StreamThread-1-producer", true), ("producer-tx", false)] {
+        let mut rig = rig();
+        rig.ask_as(client_id, (18, 3), &Struct::new().with("ClientSoftwareName", "apache-kafka-java"));
+        rig.reply();
+        rig.switch();
+        for (key, version, body, usual) in requests(5) {
+            rig.ask(key, version, &body);
+            assert_eq!(
+                error(key, &rig.reply()),
+                if is_fenced { 47 } else { usual },
+                "key {key} version {version}"
+            );
+            rig.close = None;
+        }
+        rig.ask(0, 12, &produce_records(&[("orders", &[1])], &sound(5, 4, TRANSACTIONAL, 50)));
+        assert_eq!(errors(0, &rig.reply())[0].2, if is_fenced { 47 } else { 120 });
+        assert!(rig.sent().is_empty());
+    }
+}
+
 /// The broker may have carried it out: the application must not be told that it can abort.
 #[test]
 fn a_commit_that_a_switch_left_in_doubt_fences_its_producer() {

@@ -105,7 +105,7 @@ impl Session {
                 0
             }
             Some(producer) if commits.may_have_committed(producer) => transactions::in_doubt(version),
-            _ => transactions::lost(key, version),
+            _ => self.client.quirks.lost_transaction(key, version),
         };
         if key == ApiKey::END_TXN && !scan.commits_transaction && version >= END_GIVES_ID {
             *frame = self.renew(id, frame)?;
@@ -198,7 +198,7 @@ impl Session {
             return Ok(());
         };
         if foreign && ids.pass() {
-            return Err(transactions::lost(key, version));
+            return Err(self.client.quirks.lost_transaction(key, version));
         }
         let begins = transactions::begins(key, version);
         let commits = self.virtual_cluster.home().commits.clone();
@@ -216,7 +216,7 @@ impl Session {
                 }
                 return Ok(());
             }
-            Next::Lost => return Err(transactions::lost(key, version)),
+            Next::Lost => return Err(self.client.quirks.lost_transaction(key, version)),
             Next::Later => self.writes.claimed = commits.holders.has_claim(producer).then_some(producer),
             Next::Renew(transactional_id) => self.ask_identity(id, producer, &transactional_id, out),
         }
