@@ -24,6 +24,8 @@ pub(crate) struct Quirks {
     throttling: Throttling,
     /// It dies of an error that asks for an abort, but starts over with a new producer when it is fenced.
     needs_fencing: bool,
+    /// It fails its buffered records if a new connection closes at its Metadata request. So it gets an answer while no broker can be reached.
+    pub(crate) needs_metadata: bool,
 
     /// It reports a lost membership to its application, but not a rebalance. So it gets REBALANCE_IN_PROGRESS for UNKNOWN_MEMBER_ID.
     pub(crate) reports_lost_membership: bool,
@@ -79,6 +81,7 @@ const OTHER: Quirks = Quirks {
     outwaits_timeout: false,
     throttling: Throttling::All,
     needs_fencing: false,
+    needs_metadata: false,
 
     reports_lost_membership: false,
     commits_on_other_connection: false,
@@ -110,6 +113,8 @@ const LIBRDKAFKA: Quirks = Quirks {
 
 /// Before 1.21.7 it resends in a tight loop at a hint that names its present leader.
 const OLD_FRANZ_GO: Quirks = Quirks {
+    needs_metadata: true,
+
     reports_lost_membership: true,
     commits_on_other_connection: true,
     changes_member_id: true,

@@ -84,7 +84,7 @@ impl Session {
                 out,
             );
         }
-        if view.is_none() && self.answer_without_leaders(id, out) {
+        if (view.is_none() || self.client.quirks.needs_metadata) && self.answer_without_leaders(id, out) {
             return;
         }
         if let Some(answer) = view.as_ref().and_then(|_| self.without_coordinator(id)) {

@@ -130,6 +130,22 @@ fn when_all_brokers_are_down_the_connection_closes_instead_of_hanging() {
     assert_eq!(reason(&rig), Some(CloseReason::UpstreamFailed));
 }
 
+/// It takes a close before the first answer for a missing login, and fails its records.
+#[test]
+fn franz_go_gets_metadata_when_all_brokers_are_down() {
+    let mut rig = Rig::new();
+    rig.introduce("kgo");
+    rig.ask(3, 9, &metadata());
+    for _ in 0..5 {
+        let sent = rig.sent_one();
+        rig.fail(sent.node, 1);
+    }
+    assert_eq!(reason(&rig), None);
+    let answer = rig.reply();
+    let partitions = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+    assert_eq!(Vec::from_iter(partitions.map(|of| of.i32("LeaderId"))), [-1; 6]);
+}
+
 #[test]
 fn bootstrap_servers_are_tried_one_after_the_other() {
     let mut rig = Rig::with(cluster("primary", None), Some(0));
