@@ -38,9 +38,8 @@ pub(crate) fn branch(stage: &mut Stage) -> Result<(), String> {
 fn fork_each(seeds: &[u64]) -> io::Result<u64> {
     let (files, mut failed) = (read_files()?, 0);
     for seed in seeds {
-                // This process keeps its lock on the old files, which a restart in the fork could not take.
+        // This process keeps its lock on the old files, which a restart in the fork could not take.
         read_files()?.iter().try_for_each(|(path, _)| fs::remove_file(path))?;
-
         files.iter().try_for_each(|(path, content)| fs::write(path, content))?;
         if sys::process::split()?.is_none() {
             return Ok(*seed);

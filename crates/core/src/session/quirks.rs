@@ -82,7 +82,6 @@ const OTHER: Quirks = Quirks {
     throttling: Throttling::All,
     needs_fencing: false,
     needs_metadata: false,
-
     reports_lost_membership: false,
     commits_on_other_connection: false,
     hides_positions: false,
@@ -114,7 +113,6 @@ const LIBRDKAFKA: Quirks = Quirks {
 /// Before 1.21.7 it resends in a tight loop at a hint that names its present leader.
 const OLD_FRANZ_GO: Quirks = Quirks {
     needs_metadata: true,
-
     reports_lost_membership: true,
     commits_on_other_connection: true,
     changes_member_id: true,
