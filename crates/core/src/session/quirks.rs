@@ -31,6 +31,8 @@ pub(crate) struct Quirks {
     pub(crate) reports_lost_membership: bool,
     /// It joins and commits on different connections. In a fleet they may reach different instances (`groups/generation.rs`).
     pub(crate) commits_on_other_connection: bool,
+    /// When it has lost its membership, it commits its positions without a member id (`groups/reset.rs`).
+    pub(crate) commits_without_id: bool,
     /// It keeps its positions without claiming them, if it learns during a rebalance that it is unknown (`groups/stale_positions.rs`).
     pub(crate) hides_positions: bool,
     /// It pauses for 2 s if a JoinGroup gets UNKNOWN_MEMBER_ID. So with one log it joins without its former id at once.
@@ -84,6 +86,7 @@ const OTHER: Quirks = Quirks {
     needs_metadata: false,
     reports_lost_membership: false,
     commits_on_other_connection: false,
+    commits_without_id: false,
     hides_positions: false,
     pauses_at_unknown_member: false,
     pauses_at_rebalance: false,
@@ -127,8 +130,10 @@ const FRANZ_GO: Quirks = Quirks { follows_leader_hint: true, needs_leader_hint: 
 
 const KAFKA_PYTHON: Quirks = Quirks { hides_positions: true, fetches_past_log_end: true, ..OTHER };
 
-/// aiokafka where it gives its name, and the sandbox's client.
-const AIOKAFKA: Quirks = Quirks { fetches_past_log_end: true, ..OTHER };
+const SANDBOX: Quirks = Quirks { fetches_past_log_end: true, ..OTHER };
+
+/// aiokafka where it gives its name.
+const AIOKAFKA: Quirks = Quirks { commits_without_id: true, ..SANDBOX };
 
 const SARAMA: Quirks = Quirks {
     gives_up_batches: true,
@@ -147,6 +152,7 @@ const UNNAMED: Quirks = Quirks {
     // kafkajs lets a new request overtake those that it has delayed for a throttle time.
     throttling: Throttling::Nothing,
     abandons_join: true,
+    commits_without_id: true,
     misses_group_error: true,
     ..OTHER
 };
@@ -178,7 +184,8 @@ impl Quirks {
             "kgo" if numbers.ge([1, 21, 7]) => &FRANZ_GO,
             "kgo" => &OLD_FRANZ_GO,
             "kafka-python" => &KAFKA_PYTHON,
-            "aiokafka" | "pointsman-sandbox" => &AIOKAFKA,
+            "aiokafka" => &AIOKAFKA,
+            "pointsman-sandbox" => &SANDBOX,
             "sarama" => &SARAMA,
             "" => &UNNAMED,
             _ => &OTHER,

@@ -46,6 +46,26 @@ fn a_member_cannot_commit_offsets_of_the_former_cluster_without_its_id() {
     assert!(!commit_passes(&mut rig));
 }
 
+/// Its coordinator is on another slot after the switch.
+#[test]
+fn aiokafka_cannot_commit_offsets_of_the_former_cluster_on_a_new_connection() {
+    for (library, passes) in [("", false), ("aiokafka", false), ("apache-kafka-java", true)] {
+        let mut rig = member();
+        rig.ask(ApiKey::JOIN_GROUP.0, 1, &Struct::new().with("GroupId", "g"));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("MemberId", "m"));
+        rig.reply();
+        rig.switch();
+        rig.reconnect();
+        rig.introduce(library);
+        assert_eq!(commit_passes(&mut rig), passes, "{library:?}");
+        if !passes {
+            rig.wait(limits::FORMER_MEMBER);
+            assert!(commit_passes(&mut rig));
+        }
+    }
+}
+
 #[test]
 fn a_member_that_has_left_commits_as_any_client() {
     let mut rig = member();

@@ -59,6 +59,7 @@ impl Session {
                 && now < last.at + limits::FORMER_MEMBER
                 && (last.since == since || !stays_valid)
         });
+        let was_member = was_member || (!stays_valid && self.may_be_arriving(group, now));
         match rule.fail {
             Fail::Partitions(shape, _) if was_member && rule.key == ApiKey::OFFSET_COMMIT => {
                 let api = (rule.key, exchange.version);
@@ -66,5 +67,14 @@ impl Session {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether the client may be a member of the former cluster that has found its coordinator on another slot.
+    fn may_be_arriving(&self, group: &str, now: Now) -> bool {
+        self.client.quirks.commits_without_id
+            && self
+                .serving(Side::Consume)
+                .is_some_and(|term| self.members().is_arriving(&term.cluster.name, group))
+            && now < self.members().switched_at(now) + limits::FORMER_MEMBER
     }
 }
