@@ -1,6 +1,6 @@
 //! The version that `pointsman --version` prints: with the commit where that can be known, in builds for release.
 //!
-//! A debug build has none: it would be linked anew after every commit. Optimized builds also get the linker script `layout.ld`.
+//! A debug build has none: it would be linked anew after every commit. Optimized builds also get two linker scripts.
 
 use std::{env, fs, path::Path};
 
@@ -22,8 +22,11 @@ fn main() {
         .map_or(String::new(), |commit| format!(" ({})", commit.chars().take(SHOWN).collect::<String>()));
     println!("cargo::rustc-env=POINTSMAN_VERSION={version}{commit}");
     if env::var("OPT_LEVEL").as_deref() == Ok("3") && has_default_linker() {
-        println!("cargo::rerun-if-changed=layout.ld");
-        println!("cargo::rustc-link-arg-bins=-T{}", root.join("crates/cli/layout.ld").display());
+        // A function goes where it matches first.
+        for script in ["layout.ld", "resident.ld"] {
+            println!("cargo::rerun-if-changed={script}");
+            println!("cargo::rustc-link-arg-bins=-T{}", root.join("crates/cli").join(script).display());
+        }
     }
 }
 

@@ -26,9 +26,14 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         let options = "report --stdio --no-demangle --no-children -g none -F sample,comm,sym -i";
         report += &output(Command::new("perf").args(options.split(' ')).arg(profile))?;
     }
-    let symbols = output(Command::new("nm").args(["--print-size", "--radix=d"]).arg(binary))?;
+    let symbols = symbols(binary)?;
     let script = script(&report, &symbols).ok_or("layout: the profiles have no samples of connections")?;
     std::fs::write(tidy::root().join(SCRIPT), script).map_err(|error| format!("{SCRIPT}: {error}"))
+}
+
+/// What `nm` lists, with sizes.
+pub(crate) fn symbols(binary: &str) -> Result<String, String> {
+    output(Command::new("nm").args(["--print-size", "--radix=d"]).arg(binary))
 }
 
 fn output(command: &mut Command) -> Result<String, String> {
@@ -38,12 +43,12 @@ fn output(command: &mut Command) -> Result<String, String> {
 }
 
 /// A mangled name up to its hash.
-fn without_hash(symbol: &str) -> Option<&str> {
+pub(crate) fn without_hash(symbol: &str) -> Option<&str> {
     symbol.starts_with("_ZN").then_some(symbol.rsplit_once("17h")?.0)
 }
 
-/// Small functions come first, so that most functions share few pages.
-fn script(report: &str, symbols: &str) -> Option<String> {
+/// The bytes of all instances of each function.
+pub(crate) fn sizes(symbols: &str) -> BTreeMap<&str, u64> {
     let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
     for line in symbols.lines() {
         if let [_, size, "t" | "T", symbol] = line.split(' ').collect::<Vec<_>>()[..]
@@ -52,6 +57,12 @@ fn script(report: &str, symbols: &str) -> Option<String> {
             *sizes.entry(name).or_default() += size.parse().unwrap_or(0);
         }
     }
+    sizes
+}
+
+/// Small functions come first, so that most functions share few pages.
+fn script(report: &str, symbols: &str) -> Option<String> {
+    let sizes = sizes(symbols);
     let hot = report.lines().filter_map(|line| {
         let [samples, thread, _, symbol, ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             return None;

@@ -11,6 +11,7 @@ mod instructions;
 mod layout;
 mod messages;
 mod release;
+mod resident;
 mod tables;
 mod testkit;
 mod tidy;
@@ -33,6 +34,7 @@ Tasks:
   matrix           Real clients through Pointsman; --help lists clients and options
   messages [--check]  Write the snapshot of all messages, or list those that differ from it
   release          Build the binary that is shipped, guided by a profile
+  resident BINARY PROFILE...  Write the linker script that keeps running functions together, from files of Callgrind
   simulate         Pointsman, brokers and clients on a virtual clock, by seed; --help lists options
   tables [--check] Write the tables of Kafka's messages, or say whether they are stale
   test [FILTER]... Run the tests of both tiers as the gate does; their output stays in target/ci
@@ -58,6 +60,7 @@ fn main() -> ExitCode {
         "installed" => installed::run(rest),
         "instructions" => instructions::run(rest),
         "layout" => layout::run(rest),
+        "resident" => resident::run(rest),
         "matrix" => testkit::matrix(rest),
         "messages" => messages::run(rest),
         "release" => release::run(rest),
