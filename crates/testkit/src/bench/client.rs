@@ -122,12 +122,12 @@ impl Client {
         Ok(found.uuid("TopicId"))
     }
 
-    /// A new producer's id and epoch, and its first sequence number.
+    /// A new producer's id and epoch. Its batch is repeated unchanged, so it is not the first one, which costs a real producer more only once.
     pub(super) fn producer(&mut self) -> Result<Stamp, String> {
         self.send(&frames::init_producer_id()?)?;
         let answer = self.receive_whole(INIT_PRODUCER_ID)?;
         match answer.i16("ErrorCode") {
-            0 => Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 }),
+            0 => Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 1 }),
             code => Err(format!("a producer id: error code {code}")),
         }
     }
