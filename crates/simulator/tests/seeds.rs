@@ -89,6 +89,11 @@ fn seeds_with_a_common_start_differ_after_it() {
 }
 
 #[test]
+fn an_instance_restarts_after_a_common_start() {
+    assert!(simulate(&["--seed", "4032002"]).contains(" passes: "));
+}
+
+#[test]
 fn the_help_names_the_command() {
     assert!(simulate(&["--help"]).contains("cargo xtask simulate"));
 }

@@ -67,6 +67,15 @@ fn aiokafka_cannot_commit_offsets_of_the_former_cluster_on_a_new_connection() {
 }
 
 #[test]
+fn aiokafka_commits_after_a_switch_if_its_group_had_no_members() {
+    let mut rig = Rig::new();
+    rig.secondary.topology.set_coordinator(Group, "g", Some(1));
+    rig.switch();
+    rig.introduce("aiokafka");
+    assert!(commit_passes(&mut rig));
+}
+
+#[test]
 fn a_member_that_has_left_commits_as_any_client() {
     let mut rig = member();
     pass(&mut rig, ApiKey::LEAVE_GROUP);
