@@ -28,7 +28,7 @@ pub(super) fn enlarge(spec: &mut ClusterSpec) {
 }
 
 /// Creates so many partitions, and writes a record to each.
-pub(super) fn fill(cluster: &Cluster, partitions: usize) -> Result<(), String> {
+pub(crate) fn fill(cluster: &Cluster, partitions: usize) -> Result<(), String> {
     run("fill", cluster, partitions)
 }
 

@@ -12,7 +12,7 @@ mod copies;
 pub mod day;
 mod envoy;
 pub mod evacuate;
-mod filler;
+pub(crate) mod filler;
 pub mod fleet;
 pub mod guesses;
 pub mod list;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -25,23 +26,28 @@ const HELD_READS: usize = 1024;
 const MOST_DELAY_MS: f64 = 500.0;
 const WARM_UP_SECONDS: u16 = 5;
 
-/// A stage whose standby is reached at the addresses of relays, which do not run yet.
-pub(super) fn behind_relays(options: &Options, edit: fn(&mut ClusterSpec)) -> Result<Stage, String> {
-    let ports = free_ports(options.deployment.brokers)?;
+/// A stage whose `clusters` are reached at the addresses of relays, which do not run yet.
+pub(super) fn behind_relays(
+    options: &Options,
+    clusters: Range<usize>,
+    edit: fn(&mut ClusterSpec),
+) -> Result<Stage, String> {
+    let ports = free_ports(2 * options.deployment.brokers)?;
     let relays: Vec<SocketAddr> = ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect();
+    let relays = Vec::from_iter(relays.chunks(options.deployment.brokers.into()));
     let mut stage = Stage::start(&options.deployment, Release::Current, |spec| {
         edit(spec);
-        if spec.name == NAMES[1] {
-            spec.advertised = relays.iter().map(ToString::to_string).collect();
+        if let Some(cluster) = clusters.clone().find(|cluster| spec.name == NAMES[*cluster]) {
+            spec.advertised = relays[cluster].iter().map(ToString::to_string).collect();
         }
     })?;
-    stage.servers[1] = relays;
+    clusters.for_each(|cluster| stage.servers[cluster] = relays[cluster].to_vec());
     Ok(stage)
 }
 
 pub(super) fn run(options: &Options, report: &mut Report) {
-    report.add(behind_relays(options, |_| ()), |stage, figures| {
-        let _relays = start_relays(stage, ONE_WAY).map_err(|e| format!("relay: {e}"))?;
+    report.add(behind_relays(options, 1..2, |_| ()), |stage, figures| {
+        let _relays = start_relays(stage, 1, ONE_WAY).map_err(|e| format!("relay: {e}"))?;
         figures.extend(measure(stage, options.seconds)?);
         Ok(())
     });
@@ -72,9 +78,9 @@ fn measure(stage: &mut Stage, seconds: u16) -> Result<[Figure; 2], String> {
 }
 
 /// Dropping the runtime ends them.
-pub(super) fn start_relays(stage: &Stage, one_way: Duration) -> io::Result<Runtime> {
+pub(super) fn start_relays(stage: &Stage, cluster: usize, one_way: Duration) -> io::Result<Runtime> {
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    for (relay, broker) in stage.servers[1].iter().zip(stage.clusters[1].front()) {
+    for (relay, broker) in stage.servers[cluster].iter().zip(stage.clusters[cluster].front()) {
         let listener = runtime.block_on(TcpListener::bind(relay))?;
         runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {

@@ -10,8 +10,8 @@ use crate::drill::replication::Report;
 use crate::drill::replication::stage::{REPLICATED, SYNCHRONOUS, Stage};
 use crate::kafka::Release;
 
-const TOPIC: &str = "ticks";
-const ONE_LOG: &str = "positions: one_log, failover: { failback: manual, hold: 1s }";
+pub(super) const TOPIC: &str = "ticks";
+pub(super) const ONE_LOG: &str = "positions: one_log, failover: { failback: manual, hold: 1s }";
 /// The records before and after each failover.
 const RECORDS: u64 = 200;
 
@@ -57,7 +57,7 @@ fn pauses(stage: &mut Stage, rounds: u16, keys: &str) -> Result<Vec<f64>, String
         if keys == SYNCHRONOUS {
             stage.wait_protected(true)?;
         }
-        pauses.push(pause(stage, active)?);
+        pauses.push(pause(stage, active, |stage| stage.clusters[active].kill(&brokers))?);
     }
     Ok(pauses)
 }
@@ -70,12 +70,11 @@ fn warm_up(stage: &Stage, standby: usize, round: usize) -> Result<(), String> {
     stage.kafka.admin()?.delete_topic(&bootstrap, &topic)
 }
 
-fn pause(stage: &mut Stage, active: usize) -> Result<f64, String> {
-    let (producer, brokers) =
-        (stage.jobs.begin("silence", &stage.bootstrap(), TOPIC, json!({}))?, stage.brokers());
+pub(super) fn pause(stage: &mut Stage, active: usize, fail: impl FnOnce(&mut Stage)) -> Result<f64, String> {
+    let producer = stage.jobs.begin("silence", &stage.bootstrap(), TOPIC, json!({}))?;
     let wait_records = |stage: &Stage, on| stage.wait_end(on, TOPIC, stage.end(on, TOPIC)? + RECORDS);
     wait_records(stage, active)?;
-    stage.clusters[active].kill(&brokers);
+    fail(stage);
     stage.wait_active(1 - active)?;
     wait_records(stage, 1 - active)?;
     stage.jobs.stop(&producer)?;

@@ -9,10 +9,14 @@ mod idle;
 mod measure;
 mod mirrormaker;
 mod options;
+mod size;
 mod synchronous;
 
 use super::proc;
-use crate::drill::replication::{Report, stage::Stage};
+use crate::drill::replication::{
+    Report,
+    stage::{REPLICATED, Stage},
+};
 use crate::kafka::Release;
 use crate::{help, process};
 use options::{Options, Part, USAGE};
@@ -37,6 +41,12 @@ pub(super) fn main(args: &[String]) -> Result<(), String> {
     }
     if options.has(Part::Failover) {
         failover::run(&options, &mut report, false);
+    }
+    if options.has(Part::Size) {
+        size::run(&options, &mut report, failover::ONE_LOG);
+    }
+    if options.has(Part::SizeCopy) {
+        size::run(&options, &mut report, REPLICATED);
     }
     if options.has(Part::Synchronous) {
         synchronous::run(&options, &mut report);

@@ -13,22 +13,26 @@ cargo xtask bench --replication [options]
                           distance  2,000 batches/s on one partition, over a round trip of 50 ms
                           idle      CPU time for idle partitions; the brokers need up to 2 GiB each, and an open file for each partition
                           failover  a producer's pause, beside one log without replication
+                          size      a producer's pause with one log and many idle partitions, beside that with 20
+                          size-copy the same with replication
                           synchronous  acknowledgements, throughput, other topics and a failover, with round trips of 0, 2 and 50 ms
-  --rounds N            of cost, delay and failover, default 3
+  --rounds N            of cost, delay, failover and size, default 3
   --megabytes N         of records in a round of cost, default 250
   --seconds N           of a measurement of delay, distance and idle, default 10
-  --partitions N        of idle, default 20000
+  --partitions N        of idle and size, default 20000
   --brokers 1|3         in each cluster, default 1
   --fleet               three instances on etcd; their costs are added up
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 
-const PARTS: [(&str, Part); 6] = [
+const PARTS: [(&str, Part); 8] = [
     ("cost", Part::Cost),
     ("delay", Part::Delay),
     ("distance", Part::Distance),
     ("idle", Part::Idle),
     ("failover", Part::Failover),
+    ("size", Part::Size),
+    ("size-copy", Part::SizeCopy),
     ("synchronous", Part::Synchronous),
 ];
 
@@ -39,6 +43,8 @@ pub(super) enum Part {
     Distance,
     Idle,
     Failover,
+    Size,
+    SizeCopy,
     Synchronous,
 }
 

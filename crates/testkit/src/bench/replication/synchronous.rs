@@ -25,14 +25,14 @@ const PRODUCERS: u32 = 16;
 type Samples = [Vec<f64>; 3];
 
 pub(super) fn run(options: &Options, report: &mut Report) {
-    report.add(behind_relays(options, beside::configure), |stage, figures| {
+    report.add(behind_relays(options, 1..2, beside::configure), |stage, figures| {
         let retention = (usize::from(options.megabytes) * 250_000).to_string();
         for (cluster, topic) in [(0, WAITING), (0, OTHER), (0, DIRECT), (1, DIRECT)] {
             stage.create_topic(cluster, topic, 4, &[("retention.bytes", &retention)])?;
         }
         for ms in ROUND_TRIPS_MS {
             let _relays =
-                start_relays(stage, Duration::from_millis(ms) / 2).map_err(|e| format!("relay: {e}"))?;
+                start_relays(stage, 1, Duration::from_millis(ms) / 2).map_err(|e| format!("relay: {e}"))?;
             figures.extend(compare(stage, options, ms)?);
             stage.stop_pointsman()?;
         }
