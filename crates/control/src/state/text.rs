@@ -5,9 +5,10 @@ use super::{
     format::{GUARDED, NEWEST},
     routing::StoredRouting,
 };
+use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 use serde::Deserialize;
 use std::{collections::BTreeMap, io, sync::Arc};
-use uuid::Uuid;
+use uuid::{Builder, Uuid};
 
 /// The text before the state. The checksum covers the bytes between it and the last brace.
 const BODY: &str = "\"state\":";
@@ -121,7 +122,11 @@ pub(crate) fn is_guarded(text: &str) -> bool {
     format.is_some_and(|(format, _)| format.parse().is_ok_and(|format: u64| format >= GUARDED))
 }
 
-/// A shortened SHA-1, against damage but not against forgery.
+/// A shortened SHA-1, against damage but not against forgery. It equals [`Uuid::new_v5`], which lacks the processor's SHA instructions.
 pub(crate) fn digest(text: &str) -> String {
-    Uuid::new_v5(&Uuid::NAMESPACE_OID, text.as_bytes()).simple().to_string()
+    let mut hash = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+    hash.update(Uuid::NAMESPACE_OID.as_bytes());
+    hash.update(text.as_bytes());
+    let first = hash.finish().as_ref().first_chunk().copied().unwrap_or_default();
+    Builder::from_sha1_bytes(first).into_uuid().simple().to_string()
 }

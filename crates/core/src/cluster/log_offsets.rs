@@ -1,7 +1,7 @@
 //! One offset for each partition of many topics.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
-use std::{collections::BTreeMap, fmt::Write, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 const UNKNOWN: i64 = -1;
 
@@ -122,8 +122,7 @@ fn text(offsets: &[i64]) -> String {
             text.push(',');
         }
         if *offset >= 0 {
-            // Writing to a string does not fail.
-            let _ = write!(text, "{offset}");
+            text.push_str(itoa::Buffer::new().format(*offset));
         }
     }
     text

@@ -7,31 +7,47 @@ use std::{fmt, str::FromStr};
 /// places of each standby follow as `|cluster/is_whole/diverged/spans`, with `!` behind the number of a void tail.
 impl fmt::Display for Log {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_spans(self.spans(), out)?;
-        self.all_places().iter().try_for_each(|of| {
-            let diverged = of.diverged.map(|number| number.to_string()).unwrap_or_default();
-            let void = if of.is_void { "!" } else { "" };
-            write!(out, "|{}/{}/{diverged}{void}/", of.cluster.0, u8::from(of.is_whole))?;
-            write_spans(of.spans(), out)
-        })
+        let mut text = String::new();
+        self.write_text(&mut text);
+        out.write_str(&text)
     }
 }
 
-fn write_spans(spans: &[Span], out: &mut fmt::Formatter<'_>) -> fmt::Result {
-    for (index, span) in spans.iter().enumerate() {
-        let Span { first, cluster, real, end, since, is_dropped } = span;
-        write!(out, "{}{first}:{}:{real}:", if index > 0 { ";" } else { "" }, cluster.0)?;
-        if *end != OPEN {
-            write!(out, "{end}")?;
-        }
-        match (since, is_dropped) {
-            (0, false) => {}
-            (0, true) => write!(out, ":{DROPPED}")?,
-            (_, false) => write!(out, ":{since}")?,
-            (_, true) => write!(out, ":{since}:dropped")?,
+impl Log {
+    /// Appends its text. Clients wait for that of all logs at a switch, and `write!` takes several times as long.
+    pub(super) fn write_text(&self, out: &mut String) {
+        write_spans(self.spans(), out);
+        for of in self.all_places() {
+            write_number("|", Some(of.cluster.0), out);
+            write_number(if of.is_whole { "/1/" } else { "/0/" }, of.diverged, out);
+            out.push_str(if of.is_void { "!/" } else { "/" });
+            write_spans(of.spans(), out);
         }
     }
-    Ok(())
+}
+
+fn write_spans(spans: &[Span], out: &mut String) {
+    for (index, span) in spans.iter().enumerate() {
+        let Span { first, cluster, real, end, since, is_dropped } = *span;
+        write_number(if index > 0 { ";" } else { "" }, Some(first), out);
+        write_number(":", Some(cluster.0), out);
+        write_number(":", Some(real), out);
+        write_number(":", (end != OPEN).then_some(end), out);
+        if since > 0 {
+            write_number(":", Some(since), out);
+            out.push_str(if is_dropped { ":dropped" } else { "" });
+        } else if is_dropped {
+            write_number(":", Some(DROPPED), out);
+        }
+    }
+}
+
+#[inline]
+fn write_number(prefix: &str, number: Option<impl itoa::Integer>, out: &mut String) {
+    out.push_str(prefix);
+    if let Some(number) = number {
+        out.push_str(itoa::Buffer::new().format(number));
+    }
 }
 
 /// The text is none of a log.

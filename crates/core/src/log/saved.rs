@@ -5,7 +5,6 @@ use crate::cluster::LogOffsets;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::{self, Display},
     sync::Arc,
 };
 
@@ -64,20 +63,18 @@ impl SavedLogs {
 /// hundreds of megabytes.
 impl Serialize for Logs {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.iter().map(|(topic, logs)| (topic, Text(logs).to_string())))
+        serializer.collect_map(self.iter().map(|(topic, logs)| (topic, text(logs))))
     }
 }
 
-struct Text<'a>(&'a [Log]);
-
-impl Display for Text<'_> {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (partition, log) in self.0.iter().enumerate() {
-            let comma = if partition > 0 { "," } else { "" };
-            write!(out, "{comma}{log}")?;
-        }
-        Ok(())
+fn text(logs: &[Log]) -> String {
+    let mut text = String::new();
+    for log in logs {
+        log.write_text(&mut text);
+        text.push(',');
     }
+    text.pop();
+    text
 }
 
 impl<'de> Deserialize<'de> for Logs {
