@@ -287,6 +287,8 @@ pub const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
 /// Partitions of one broker that one poll asks for; a broker that leads more is asked for the next ones by the next poll. About
 /// 12 bytes each in the request and 30 in the answer: 200 KiB a second.
 pub const OFFSETS_POLL: usize = 5_000;
+/// While clients wait for a failover, no broker is asked about more partitions than this if that can be avoided.
+pub const MANY_PARTITIONS: usize = 1_000;
 /// Partitions of a switch point; those beyond it count as unknown. 8 bytes each in memory and up to 12 in the state file: 4 MiB.
 pub const SWITCH_POINT: usize = 200_000;
 /// What is known of groups, per virtual cluster: 24 bytes for each (group, partition, cluster), 200 for each topic on a cluster, and names. 20,000

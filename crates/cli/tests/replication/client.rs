@@ -25,6 +25,9 @@ const LIST_OFFSETS: Api = (2, 5);
 const METADATA: Api = (3, 12);
 const OFFSET_COMMIT: Api = (8, 5);
 const OFFSET_FETCH: Api = (9, 5);
+const JOIN_GROUP: Api = (11, 3);
+const HEARTBEAT: Api = (12, 2);
+const SYNC_GROUP: Api = (14, 2);
 const CREATE_TOPICS: Api = (19, 4);
 const DELETE_TOPICS: Api = (20, 3);
 const DELETE_RECORDS: Api = (21, 1);
@@ -152,6 +155,31 @@ impl Client {
             partition.set("CommittedMetadata", metadata);
         }
         self.call(OFFSET_COMMIT, &Struct::new().with("GroupId", group).with("Topics", topics));
+    }
+
+    /// Becomes the only member of a group, with a session that outlasts any test. Returns the fields that name it.
+    pub(super) fn join(&self, group: &str) -> Struct {
+        let protocol = Struct::new().with("Name", "any").with("Metadata", Bytes::new());
+        let named = Struct::new().with("GroupId", group);
+        let join = named.clone().with("ProtocolType", "test").with("Protocols", vec![protocol]);
+        let joined = self
+            .call(JOIN_GROUP, &join.with("SessionTimeoutMs", 1_800_000).with("RebalanceTimeoutMs", 60_000));
+        let member =
+            named.with("MemberId", joined.str("MemberId")).with("GenerationId", joined.i32("GenerationId"));
+        self.call(SYNC_GROUP, &member);
+        member
+    }
+
+    /// The error code of one heartbeat.
+    pub(super) fn heartbeat(&self, member: &Struct) -> i16 {
+        self.0.borrow_mut().call(HEARTBEAT.0, HEARTBEAT.1, member).expect("an answer").i16("ErrorCode")
+    }
+
+    pub(super) fn commit_as(&self, member: &Struct, of: Partition<'_>, offset: i64) {
+        let request =
+            Struct::new().with("GroupId", member.str("GroupId")).with("MemberId", member.str("MemberId"));
+        let request = request.with("GenerationIdOrMemberEpoch", member.i32("GenerationId"));
+        self.call(OFFSET_COMMIT, &request.with("Topics", topics(of, "CommittedOffset", offset)));
     }
 
     pub(super) fn committed(&self, group: &str, of: Partition<'_>) -> i64 {

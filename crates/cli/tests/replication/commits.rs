@@ -87,3 +87,25 @@ fn commits_show_their_age_during_an_outage_and_recover_alone() {
     until_copied(&world, GROUP, 2);
     until_eq(is_old, &Some(false));
 }
+
+#[test]
+fn a_group_stays_when_a_cluster_returns_and_its_commits_reach_that_cluster() {
+    let world = World::copied(2, "a b c d");
+    world.client.commit_as(&world.client.join(GROUP), ORDERS, 1);
+    world.fail_over();
+    let member = world.client.join(GROUP);
+    world.client.commit_as(&member, ORDERS, 2);
+
+    world.revive(PRIMARY);
+
+    let left_out =
+        || world.status()["virtual_clusters"][0]["one_log"]["left_out"].as_array().map_or(0, Vec::len);
+    until_eq(left_out, &0);
+    assert_eq!(world.client.heartbeat(&member), 0);
+    // Only a commit removes the first member there, and the coordinator may still be loading.
+    let commit = || {
+        world.client.commit_as(&member, ORDERS, 3);
+        world.direct[PRIMARY].committed(GROUP, ORDERS)
+    };
+    until_eq(commit, &3);
+}

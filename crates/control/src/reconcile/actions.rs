@@ -4,6 +4,7 @@ use super::{cluster::ClusterMonitor, reconciler::Reconciler};
 use pointsman_core::{
     cluster::health::Standing,
     failover::{Action, Input, Machine, Moment},
+    limits::MANY_PARTITIONS,
 };
 
 impl Reconciler {
@@ -80,6 +81,20 @@ impl Reconciler {
         }
     }
 
+    /// Lists the topics of a cluster that has become active. A long list would delay its logs, so it follows them. A new leader of a fleet
+    /// may need it for the logs.
+    pub(super) fn list_topics(&mut self, at: usize) {
+        let chain = &mut self.chains[at];
+        let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
+        let Some(active) = active else { return };
+        let partitions: usize =
+            active.shared.topology.load().topics.values().map(|of| of.partitions.len()).sum();
+        match chain.one_log.as_mut().filter(|logs| logs.measuring().is_some() && self.fleet.is_none()) {
+            Some(logs) if partitions > MANY_PARTITIONS => logs.awaits_topics = true,
+            _ => active.refresher.refresh(),
+        }
+    }
+
     fn carry_out(&mut self, at: usize, action: Action) {
         let now = self.around.clock.now();
         match action {
@@ -101,9 +116,7 @@ impl Reconciler {
                 self.publish(generation);
                 self.refresh_state(at, now);
                 self.save();
-                if let Some(cluster) = self.cluster(&cluster) {
-                    cluster.refresher.refresh();
-                }
+                self.list_topics(at);
                 self.begin_drain(at);
                 let chain = &mut self.chains[at];
                 if !chain.machine.trailing() {

@@ -71,6 +71,10 @@ pub(crate) struct ChainLogs {
     pub(super) started: Now,
     /// When the logs were opened on another cluster, until a later list of its topics has been compared.
     pub(super) moved_at: Option<Now>,
+    /// That list is requested when the logs have taken effect.
+    pub(super) awaits_topics: bool,
+    /// For each cluster that this process has seen live: the highest [`Clusters::newest`] of those times.
+    seen_live: BTreeMap<ClusterId, u64>,
     /// See [`SavedLogs::in_doubt`].
     pub(super) in_doubt: BTreeSet<ClusterId>,
     pub(super) late: LateRecords,
@@ -136,6 +140,8 @@ impl ChainLogs {
             topics: saved.topics,
             compared: BTreeMap::new(),
             moved_at: None,
+            awaits_topics: false,
+            seen_live: BTreeMap::new(),
             // A silent cluster may know that a standby has left.
             sync: in_sync::SyncSet::new(if saved.in_doubt.is_empty() {
                 saved.in_sync
@@ -349,8 +355,20 @@ impl ChainLogs {
         true
     }
 
+    /// Notes which generations the commits on the live clusters can have.
+    pub(super) fn note_live(&mut self) {
+        let Some(clusters) = &self.clusters else { return };
+        for cluster in clusters.live().filter(|cluster| !self.in_doubt.contains(cluster)) {
+            let seen = self.seen_live.entry(cluster).or_default();
+            *seen = clusters.newest().max(*seen);
+        }
+    }
+
     /// Takes a cluster in that holds no part of any log. Returns false if it does hold one.
-    pub(super) fn take_in_empty(&mut self, cluster: ClusterId, generation: u64) -> bool {
+    ///
+    /// The `next` generation makes all groups join again. Replicated logs need none, unless the cluster may have commits that would count as
+    /// newer than those of the present `term`.
+    pub(super) fn take_in_empty(&mut self, cluster: ClusterId, [term, next]: [u64; 2]) -> bool {
         let holds = |log: &Log| log.end_on(cluster).is_some();
         if self.logs.iter().any(|(_, logs)| logs.iter().any(holds)) {
             return false;
@@ -359,7 +377,10 @@ impl ChainLogs {
         if let Some(clusters) = &mut self.clusters {
             // No group has read anything there that others could get again.
             let joining = clusters.joining;
-            clusters.take_in(cluster, generation);
+            let keeps_groups = !self.logs.is_empty()
+                && self.logs.iter().all(|(_, logs)| logs.iter().all(Log::is_replicated))
+                && self.seen_live.get(&cluster).is_some_and(|seen| *seen <= term.max(clusters.newest()));
+            clusters.take_in(cluster, if keeps_groups { clusters.newest() } else { next });
             clusters.joining = joining;
         }
         true

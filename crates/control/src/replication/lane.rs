@@ -378,6 +378,7 @@ impl Lane {
             for (at, (batch, after)) in self.partitions[log].cursor.window(batches).into_iter().enumerate() {
                 requests[at].push((log.clone(), batch));
                 cursors[at].push(after);
+                self.link.edit(log, |of| of.sent = of.sent.max(after.offset));
             }
         }
         requests.retain(|batches| !batches.is_empty());

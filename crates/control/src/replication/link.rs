@@ -177,6 +177,8 @@ pub(super) struct Partition {
     pub(super) due: Now,
     /// The end of the copy, as last checked or acknowledged.
     pub(super) cursor: Option<Cursor>,
+    /// Where the copy ends at most, if all batches have arrived that this copier has sent.
+    pub(super) sent: i64,
     /// The numbers of a long gap at the end of the copy.
     pub(super) gap: Option<[i64; 2]>,
     /// The late records before this number are delivered.
@@ -217,6 +219,11 @@ pub(super) enum Fault {
 }
 
 impl Partition {
+    /// The end of the copy, if the standby has reported it, and nothing behind it was sent.
+    pub(super) fn idle_end(&self, polled: Option<i64>) -> Option<i64> {
+        Some(self.cursor?.offset).filter(|end| polled == Some(*end) && self.sent <= *end)
+    }
+
     pub(super) fn has_lagged(&self, longest: Option<Duration>, now: Now) -> bool {
         longest.is_some_and(|longest| {
             self.is_overtaken || self.lag.min(now.saturating_sub(self.rebuilt_at)) >= longest
@@ -460,5 +467,20 @@ impl Link {
             until
         };
         sleep_until(self.around.clock.instant(until)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_partition_is_idle_only_if_its_cursor_the_poll_and_the_last_write_agree() {
+        let cursor = Some(Cursor { offset: 7, run: None, shift: 0 });
+        let end = |cursor, sent, polled| Partition { cursor, sent, ..Partition::default() }.idle_end(polled);
+        assert_eq!([end(cursor, 0, Some(7)), end(cursor, 7, Some(7))], [Some(7); 2]);
+        assert_eq!(end(cursor, 9, Some(7)), None, "a write without an answer");
+        assert_eq!([None, Some(5), Some(9)].map(|polled| end(cursor, 7, polled)), [None; 3]);
+        assert_eq!(end(None, 0, Some(7)), None);
     }
 }

@@ -32,7 +32,12 @@ pub(crate) use share::Share;
 
 use crate::kafka::Log;
 use link::Link;
-use pointsman_core::{cluster::Cluster, cluster::LogOffsets, limits::ENDS_WAIT, log::ClusterId};
+use pointsman_core::{
+    cluster::Cluster,
+    cluster::LogOffsets,
+    limits::{ENDS_WAIT, MANY_PARTITIONS},
+    log::ClusterId,
+};
 use std::{sync::Arc, time::Duration};
 use synchronous::Staging;
 use tokio::time::timeout;
@@ -150,7 +155,8 @@ impl Copier {
             if let Some(patience) = patience.filter(|_| is_answered) {
                 is_answered = synchronous::complete_transactions(link, staging, patience).await;
             }
-            let mut ends = timeout(ENDS_WAIT, link.target.asker.present_ends()).await.unwrap_or_default();
+            let mut ends =
+                timeout(ENDS_WAIT, link.target.asker.ends_beside(idle_ends(link))).await.unwrap_or_default();
             if let Some(patience) = patience {
                 let _ = timeout(patience, synchronous::complete_ends(link, &mut ends)).await;
             }
@@ -162,13 +168,27 @@ impl Copier {
                 // Without a jump, copies behind this end keep their numbers.
                 let has_no_fillers =
                     patience.is_some() && link.covers(topic) && !link.is_transactional(topic);
-                if let Some(end) = link.end_of_copy(log, Some(partition)).filter(|_| has_no_fillers) {
+                if has_no_fillers && let Some(end) = link.end_of_copy(log, Some(partition)) {
                     settled.set(topic, *index, ends.get(topic, *index).unwrap_or(end));
                 }
             }
             CopiedEnds { known: ends, settled: Some(settled) }
         }
     }
+}
+
+/// The ends on a large standby that need not be read again. In a fleet another instance may have written to any partition.
+fn idle_ends(link: &Link) -> LogOffsets {
+    let mut idle = LogOffsets::default();
+    if link.around.journal.is_none() && link.partitions().len() > MANY_PARTITIONS {
+        let polled = link.target.cluster.ends.all();
+        for ((topic, index), of) in link.partitions().iter() {
+            if let Some(end) = of.idle_end(polled.get(topic, *index)) {
+                idle.set(topic, *index, end);
+            }
+        }
+    }
+    idle
 }
 
 impl Drop for Copier {

@@ -86,6 +86,7 @@ impl Poller {
             brokers: BTreeMap::new(),
             kept: HashMap::new(),
             full_round: None,
+            steady_rounds: 0,
             policies: policies::Policies::default(),
         };
         tasks.spawn(task.run(asked, answered, asked_finals, report));
@@ -122,7 +123,12 @@ impl Asker {
 
     /// The same with one poll, for a cluster that the chain's producers do not write to.
     pub(crate) fn present_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Present)
+        self.ends_beside(LogOffsets::default())
+    }
+
+    /// As [`Self::present_ends`], but the `known` ones are not read again, unless a broker may have lost records since its last poll.
+    pub(crate) fn ends_beside(&self, known: LogOffsets) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Present { known })
     }
 
     fn ends(&self, wanted: Wanted) -> impl Future<Output = LogOffsets> + use<> {
@@ -144,6 +150,8 @@ struct Task {
     kept: HashMap<NodeId, (Address, Connection)>,
     /// When the last round began and ended, if it has read the ends of all logs.
     full_round: Option<(Now, Instant)>,
+    /// The rounds in a row in which every leader of this topology has answered.
+    steady_rounds: usize,
     policies: policies::Policies,
 }
 
@@ -225,7 +233,7 @@ impl Task {
         if topology.revision == self.revision {
             return;
         }
-        self.revision = topology.revision;
+        (self.revision, self.steady_rounds) = (topology.revision, 0);
         let mut led = led(&topology);
         let before = std::mem::take(&mut self.brokers);
         for (node, broker) in topology.brokers.iter().filter(|(_, b)| b.listed) {
@@ -287,6 +295,7 @@ impl Task {
                 Err(_) => tracing::debug!(broker = %address, "no end offsets within {OFFSETS_INTERVAL:?}"),
             }
         }
+        self.steady_rounds = if complete && led.refused == 0 { self.steady_rounds + 1 } else { 0 };
         if complete {
             self.ends.set_polled(begun);
             let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();

@@ -302,6 +302,16 @@ impl Members {
         group.is_some_and(|group| group.members.iter().any(|member| !member.is_stale(left)))
     }
 
+    /// Whether a standby lists members of a group that [`Self::take_stale`] would return.
+    pub(crate) fn has_stale(&self, standby: &Arc<str>, group: &str) -> bool {
+        let table = self.table();
+        let Some(left) = table.left.get(standby).filter(|_| !table.is_active(standby)) else { return false };
+        let group = table.groups.peek(&(standby.clone(), group.into()));
+        group.is_some_and(|of| {
+            of.members.iter().any(|member| member.is_stale(*left) && member.is_removable(false))
+        })
+    }
+
     /// All who joined on a cluster before this generation have to join again.
     pub(crate) fn recall_all(&self, cluster: &Arc<str>, since: u64) {
         let mut table = self.table();
@@ -427,9 +437,8 @@ impl Members {
         let is_active = table.is_active(cluster);
         let key = (cluster.clone(), group.into());
         let Group { members, reported, .. } = table.take(&key);
-        let is_gone = |member: &Member| member.heartbeat_api().is_none() || !(is_active || member.owns());
         let (stale, members): (Vec<Member>, _) =
-            members.into_iter().partition(|member| member.is_stale(left) && is_gone(member));
+            members.into_iter().partition(|member| member.is_stale(left) && member.is_removable(is_active));
         table.keep(key.clone(), Group { members, reported, ..Group::default() });
         // A cluster that is not active loses its members because somebody else commits for their group.
         for member in stale.iter().filter(|member| !is_active || member.must_give_up()) {

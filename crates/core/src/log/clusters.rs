@@ -75,7 +75,7 @@ impl Clusters {
         self.live.iter().map(|(cluster, _)| *cluster)
     }
 
-    /// The generation that took a cluster in last.
+    /// The generation that took a cluster in last. A standby that has only copies returns without a new one.
     pub fn newest(&self) -> Generation {
         self.live.iter().map(|(_, since)| *since).max().unwrap_or(0)
     }

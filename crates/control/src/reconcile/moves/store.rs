@@ -59,6 +59,10 @@ impl Reconciler {
         }
         // With a higher generation than every state that lacks these logs.
         self.save();
+        if let Some(logs) = self.chains[at].one_log.as_mut().filter(|logs| logs.awaits_topics) {
+            (logs.awaits_topics, logs.moved_at) = (false, Some(now));
+            self.list_topics(at);
+        }
         let Chain { id, machine, one_log: Some(logs), .. } = &self.chains[at] else { return };
         tracing::info!(
             virtual_cluster = id.name(),

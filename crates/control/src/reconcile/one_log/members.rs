@@ -108,6 +108,7 @@ impl Reconciler {
     pub(in super::super) fn check_logs(&mut self, at: usize, now: Now) {
         self.check_shared_logs(at, now);
         self.watch_copies(at, now);
+        self.chains[at].one_log.iter_mut().for_each(ChainLogs::note_live);
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
             self.chains[at].note_unready(&self.clusters);
@@ -170,7 +171,7 @@ impl Reconciler {
             if *name == active || fails_back || is_outvoted {
                 continue;
             }
-            changes.push(check(logs, cluster, rules.hold, next, now));
+            changes.push(check(logs, cluster, rules.hold, [machine.since(), next], now));
             if checks_ends && has_room && has_changed(logs, cluster) {
                 changes.push(Change::Returned);
             }
@@ -235,12 +236,12 @@ fn collect_ends(logs: &mut ChainLogs, cluster: &ClusterMonitor, hold: Duration, 
     }
 }
 
-/// Checks a cluster that is not active. `generation`: the next one.
+/// Checks a cluster that is not active. `generations`: that of the present term, and the next one.
 fn check(
     logs: &mut ChainLogs,
     cluster: &ClusterMonitor,
     hold: Duration,
-    generation: u64,
+    generations: [u64; 2],
     now: Now,
 ) -> Change {
     let verdict = cluster.health.verdict();
@@ -268,5 +269,5 @@ fn check(
     if verdict.standing != Standing::Quorum || !is_polled || now < earliest {
         return Change::Nothing;
     }
-    if logs.take_in_empty(id, generation) { Change::Published } else { Change::Returned }
+    if logs.take_in_empty(id, generations) { Change::Published } else { Change::Returned }
 }

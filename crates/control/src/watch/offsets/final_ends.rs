@@ -19,10 +19,10 @@ use tokio::{
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Which ends a switch needs.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) enum Wanted {
-    /// Those of one poll.
-    Present,
+    /// Those of one poll, which leaves out the `known` ones.
+    Present { known: LogOffsets },
     /// Those that two polls agree on. `quiet_since`: since when no produce has been in flight.
     Settled { quiet_since: Option<Now> },
 }
@@ -35,11 +35,17 @@ impl Task {
     pub(super) async fn final_ends(&mut self, wanted: Wanted) -> LogOffsets {
         self.refresh();
         let deadline = Instant::now() + ENDS_WAIT;
-        let Wanted::Settled { quiet_since } = wanted else {
-            let (begun, ends) = (self.clock.now(), self.all_ends(deadline).await);
-            let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
-            self.full_round = (ends.known().count() == all).then(|| (begun, Instant::now()));
-            return ends;
+        let quiet_since = match wanted {
+            Wanted::Settled { quiet_since } => quiet_since,
+            Wanted::Present { known } if !known.is_empty() && self.is_steady() => {
+                return self.ends_beside(known, deadline).await;
+            }
+            Wanted::Present { .. } => {
+                let (begun, ends) = (self.clock.now(), self.all_ends(deadline).await);
+                let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
+                self.full_round = (ends.known().count() == all).then(|| (begun, Instant::now()));
+                return ends;
+            }
         };
         let (mut ends, mut read_at) = match self.full_round.take().zip(quiet_since) {
             Some(((begun, ended), quiet_since)) if begun >= quiet_since => (self.ends.all(), ended),
@@ -56,10 +62,23 @@ impl Task {
         ends
     }
 
+    /// Whether every log has been polled since a broker last failed, or a leader changed.
+    fn is_steady(&self) -> bool {
+        self.brokers.values().all(|broker| broker.logs.len().div_ceil(OFFSETS_POLL) <= self.steady_rounds)
+    }
+
     async fn all_ends(&mut self, deadline: Instant) -> LogOffsets {
+        self.ends_beside(LogOffsets::default(), deadline).await
+    }
+
+    async fn ends_beside(&mut self, mut ends: LogOffsets, deadline: Instant) -> LogOffsets {
         let mut polls = JoinSet::new();
         for (node, broker) in &self.brokers {
-            let (node, address, logs) = (*node, broker.address.clone(), broker.logs.clone());
+            let unknown = broker.logs.chunk_by(|a, b| a.0 == b.0).flat_map(|logs| {
+                let known = ends.in_topic(&logs[0].0);
+                logs.iter().filter(move |log| known(log.1).is_none())
+            });
+            let (node, address, logs) = (*node, broker.address.clone(), Vec::from_iter(unknown.cloned()));
             let kept = self.kept.remove(&node).map(|(_, connection)| connection);
             let dialer = self.dialer.clone();
             polls.spawn(async move {
@@ -67,7 +86,6 @@ impl Task {
                 (node, address, logs, poll)
             });
         }
-        let mut ends = LogOffsets::default();
         while let Some(joined) = polls.join_next().await {
             let Ok((node, address, logs, Ok(Ok((connection, found))))) = joined else { continue };
             self.kept.insert(node, (address, connection));

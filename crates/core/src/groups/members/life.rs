@@ -240,6 +240,11 @@ impl Member {
         self.is_recalled || self.since < left
     }
 
+    /// Whether Pointsman removes it once it is stale. One that joins by heartbeats keeps its id on the active cluster, and may commit on others.
+    pub(super) fn is_removable(&self, is_on_active: bool) -> bool {
+        self.heartbeat_api().is_none() || !(is_on_active || self.owns)
+    }
+
     /// Whether it may still have partitions of another cluster.
     pub(super) fn has_claims(&self) -> bool {
         matches!(self.standing, Standing::NewWithoutClaims | Standing::Unassigned)

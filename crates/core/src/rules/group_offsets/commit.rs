@@ -50,8 +50,8 @@ struct Committer {
     joined: Option<Generation>,
     /// The producer of a transactional commit. Its transaction is on the active cluster.
     producer: Option<Identity>,
-    /// See [`Request::is_signed`].
-    is_signed: bool,
+    /// The copier cannot bring this commit to the standbys: it [is signed](Request::is_signed), or one of them lists stale members.
+    bypasses_copier: bool,
 }
 
 /// A partition of the request.
@@ -84,7 +84,8 @@ impl Commit {
     pub(super) fn begin(request: Request, one_log: Arc<OneLog>, cx: &Context<'_>, now: Now) -> Next {
         let Request { version, body: request, producer, is_signed, .. } = request;
         let key = if producer.is_some() { ApiKey::TXN_OFFSET_COMMIT } else { ApiKey::OFFSET_COMMIT };
-        let by = Committer { is_signed, ..Committer::of(&request, producer, &one_log, cx) };
+        let mut by = Committer::of(&request, producer, &one_log, cx);
+        by.bypasses_copier = is_signed || by.has_stale_members(&one_log, cx);
         let mut parts = Vec::new();
         for (topic, asked) in request.structs("Topics").enumerate() {
             let name = name_of(asked, cx);
@@ -115,7 +116,7 @@ impl Commit {
     pub(super) fn after(pending: Pending, one_log: &Arc<OneLog>, cx: &Context<'_>) -> Self {
         let Pending { group, member, offsets, .. } = pending;
         let home = (one_log.clusters.home, cx.active.cluster.name.clone());
-        let by = Committer { group, member, home, joined: None, producer: None, is_signed: false };
+        let by = Committer { group, member, home, joined: None, producer: None, bypasses_copier: false };
         let part = |offset: Offset| Part {
             topic: 0,
             name: offset.topic,
@@ -284,7 +285,21 @@ impl Committer {
             None => (None, None),
         };
         let member = is_member.then(|| id.into());
-        Self { group: group.into(), member, home: home.unwrap_or(active), joined, producer, is_signed: false }
+        Self {
+            group: group.into(),
+            member,
+            home: home.unwrap_or(active),
+            joined,
+            producer,
+            bypasses_copier: false,
+        }
+    }
+
+    /// Whether the group is still listed on a standby that has returned. A commit there removes those members.
+    fn has_stale_members(&self, one_log: &OneLog, cx: &Context<'_>) -> bool {
+        let mut live = one_log.clusters.live().filter_map(|cluster| one_log.term(cluster));
+        self.home.0 == one_log.clusters.home
+            && live.any(|term| cx.chain.members.has_stale(&term.cluster.name, &self.group))
     }
 
     fn part(
@@ -341,7 +356,7 @@ impl Committer {
         let at = before.map_or(at, |before| log.on_siding(at, before));
         // The copier brings later commits to the standbys. A failover must not undo one that goes back.
         let goes_back = before.is_none_or(|before| at.number < before.number);
-        let reaches_all = log.is_replicated() && (goes_back || self.is_signed);
+        let reaches_all = log.is_replicated() && (goes_back || self.bypasses_copier);
         let entering = |of: Reported| Reported { member: Member { entered: None, ..of.member }, ..of };
         let planned = reported
             .map(|reported| if reaches_all { entering(reported) } else { reported })

@@ -44,7 +44,7 @@ impl Session {
     fn may_keep(&self, group: &str, member: &str, joins: Option<Round>) -> bool {
         let one_log = self.virtual_cluster.home().one_log.as_ref().filter(|_| self.has_one_log());
         let (Some(one_log), Some(serving)) = (one_log, self.serving(Side::Consume)) else { return false };
-        // Since it joined, no cluster has come back, and no other chain that its group reads has switched.
+        // Since it joined, no cluster has brought records back, and no other chain that its group reads has switched.
         let oldest = one_log.clusters.newest().max(self.virtual_cluster.moved_elsewhere(Some(group)));
         let since = self.members().owns_since(group, member, joins);
         since.is_some_and(|since| (oldest..self.joined_now(serving)).contains(&since))
