@@ -1,6 +1,7 @@
 //! Records that a failover has left on a cluster.
 
-use super::world::*;
+use super::{client::batch, world::*};
+use pointsman_sandbox::client::batch::Stamp;
 
 /// The secondary has taken over without `tail`, and has got `newer`.
 fn diverged(world: &World, partition: (&str, i32), tail: &str, newer: &str) {
@@ -90,4 +91,28 @@ fn the_copy_of_a_late_record_does_not_count_as_a_newer_value() {
 
     world.switch(PRIMARY);
     assert_eq!(world.client.read(TABLE), "k=0 k=1 k=2");
+}
+
+#[test]
+fn a_write_that_reaches_the_old_cluster_after_its_copy_has_begun_is_hidden() {
+    let (world, delayed) = (World::new(2), batch("k=stray", Stamp::NONE));
+    world.direct[PRIMARY].create(TABLE.0, 1, &[("cleanup.policy", "compact")]);
+    let world = world.start();
+    for partition in [ORDERS, TABLE] {
+        world.write_copied(partition, "k=1");
+    }
+    world.switch(SECONDARY);
+
+    for partition in [ORDERS, TABLE] {
+        world.client.write(partition, "l=2");
+        world.direct[PRIMARY].until_read(partition, "k=1 l=2");
+        world.direct[PRIMARY].produce(partition, delayed.clone(), None);
+    }
+
+    world.direct[PRIMARY].until_read(TABLE, "k=1 l=2 k=stray k=1 l=2");
+    world.clusters[PRIMARY].compact(TABLE.0);
+    world.client.write(ORDERS, "m=3");
+    world.until_reported(PRIMARY, TABLE, &serde_json::json!({ "state": "following" }));
+    world.switch(PRIMARY);
+    assert_eq!([ORDERS, TABLE].map(|of| world.client.numbered(of)), ["0:k=1 1:l=2 2:m=3", "0:k=1 1:l=2"]);
 }

@@ -81,6 +81,8 @@ pub(crate) struct View {
     pub(crate) topics: Arc<Topics>,
     /// The clusters that have quorum and have listed their topics.
     pub(crate) up: Vec<ClusterId>,
+    /// When clients last left each cluster, in milliseconds of Unix time.
+    pub(crate) left_ms: Vec<(ClusterId, u64)>,
     /// Whether a topic is to be copied.
     pub(crate) wants: Arc<dyn Fn(&str) -> bool + Send + Sync>,
     /// Bytes per second for each standby.

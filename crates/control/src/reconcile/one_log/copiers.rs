@@ -192,6 +192,10 @@ impl Reconciler {
         };
         let others =
             self.chains.iter().filter(|other| published.synchronous.is_some() && other.id != chain.id);
+        let left = |name: &Arc<str>| {
+            let last = chain.switches.iter().find(|of| of.from.as_deref() == Some(&**name))?;
+            Some((logs.id(name)?, last.at_ms))
+        };
         Some(View {
             share: self.share(chain, &published.logs)?,
             clusters: published.clusters.clone(),
@@ -199,6 +203,7 @@ impl Reconciler {
             logs: published.logs.clone(),
             topics: published.topics.clone(),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
+            left_ms: chain.clusters.iter().filter_map(left).collect(),
             wants: Arc::new(move |topic| {
                 !is_internal(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
             }),

@@ -8,12 +8,17 @@ use pointsman_core::log::{
 };
 use std::{collections::BTreeMap, ops::Range};
 
+/// How long before a switch a batch in flight may have been made: more than the default `delivery.timeout.ms` of Java and librdkafka.
+const IN_FLIGHT_MS: u64 = 600_000;
+
 /// What a batch on the standby is.
 #[derive(Clone, Copy)]
 pub(super) enum Origin {
     Copy(Run),
     /// A copy that was meant for this offset, and has another one.
     Misplaced(i64),
+    /// A client's batch that was still in the network when clients left this cluster. Nobody has got its acknowledgement.
+    Stray,
     Foreign,
 }
 
@@ -45,7 +50,12 @@ impl Survey {
             None => match self.origin((key, Some(shift)), target.end - 1).await? {
                 Origin::Copy(run) => Cursor { offset: target.end, run: Some(run), shift },
                 last => {
-                    return Ok(match self.first_wrong((key, Some(shift)), written, last).await? {
+                    let first = self.first_wrong((key, Some(shift)), written, last).await?;
+                    return Ok(match first {
+                        (offset, Origin::Stray) => self.hide_stray(found, places, offset).await?,
+                        (offset, Origin::Misplaced(meant)) if matches!(last, Origin::Stray) => {
+                            self.hide_stray(found, places, offset.min(meant)).await?
+                        }
                         // Compaction may prefer the hidden batch, so its records are copied again.
                         (offset, Origin::Misplaced(meant)) => {
                             continued(found, places, places.end(offset.min(meant)))
@@ -103,6 +113,21 @@ impl Survey {
         })
     }
 
+    /// The copy goes on behind a stray batch. In a table, compaction may have removed a value in its favour.
+    async fn hide_stray(&mut self, found: &Found<'_>, places: &Places, offset: i64) -> Result<Next, Fault> {
+        let (cluster, (topic, partition)) = (&*found.link.target.cluster.name, found.key);
+        tracing::warn!(cluster, %topic, partition, offset, "a write from before the switch has arrived only now, and is hidden");
+        let is_table = self.configure(topic, self.begun).await?.tombstones.is_some();
+        Ok(if is_table { anew(found) } else { continued(found, places, places.end(offset)) })
+    }
+
+    /// Whether a batch with this timestamp may have been on its way when clients left the standby.
+    fn was_in_flight(&self, timestamp: i64) -> bool {
+        let left = self.link.view().left_ms.into_iter().find(|(id, _)| *id == self.link.target.id);
+        left.zip(u64::try_from(timestamp).ok())
+            .is_some_and(|((_, left), made)| (left.saturating_sub(IN_FLIGHT_MS)..left).contains(&made))
+    }
+
     /// The standby keeps its records, but they no longer count as a copy.
     fn give_up(&self, found: &Found<'_>, why: &str) -> Result<Next, Fault> {
         let (topic, partition) = found.key;
@@ -139,11 +164,11 @@ impl Survey {
         offset: i64,
     ) -> Result<Origin, Fault> {
         let fetched = self.batch_at(key, offset).await?;
-        let header = fetched
+        let (header, timestamp) = fetched
             .batches()?
             .first()
-            .ok_or_else(|| self.link.target.transient("its records cannot be read"))?
-            .header;
+            .map(|batch| (batch.header, batch.timestamp()))
+            .ok_or_else(|| self.link.target.transient("its records cannot be read"))?;
         Ok(match Run::of(&header) {
             Some((run, meant))
                 if meant == header.base_offset
@@ -154,6 +179,7 @@ impl Survey {
             Some((_, meant)) => Origin::Misplaced(meant),
             // A coordinator has ended a transaction from the time when this cluster was active.
             None if header.is_control() && shift.is_some() => Origin::Misplaced(header.base_offset),
+            None if shift.is_some() && self.was_in_flight(timestamp) => Origin::Stray,
             None => Origin::Foreign,
         })
     }
