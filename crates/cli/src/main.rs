@@ -44,9 +44,6 @@ use std::{
     process::ExitCode,
 };
 
-#[global_allocator]
-static ALLOCATOR: pointsman_net::PageAligned = pointsman_net::PageAligned;
-
 fn main() -> ExitCode {
     let command = args::parse(std::env::args_os().skip(1)).unwrap_or_else(|error| error.exit());
     execute(command).unwrap_or_else(|error| {

@@ -3,7 +3,7 @@
 //! The buffers belong to the thread. A connection takes one to read, and returns it before it waits. So idle
 //! connections use no memory, and steady traffic allocates none.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use pointsman_core::limits;
 use pointsman_socket::Transport;
 use std::{
@@ -20,6 +20,7 @@ const SPARES: usize = 4;
 const LARGEST_SPARE: usize = 1 << 20;
 /// Up to this size an incomplete frame is copied to a buffer of its own, so that it does not occupy a whole one.
 const SMALL: usize = limits::READ_CHUNK / 8;
+const PAGE: usize = 4096;
 
 thread_local! {
     static SPARE: RefCell<Vec<BytesMut>> = const { RefCell::new(Vec::new()) };
@@ -76,6 +77,7 @@ fn poll_read(
     input: &mut BytesMut,
     room: Room,
 ) -> Poll<io::Result<usize>> {
+    let (is_frame, before) = (matches!(room, Room::Frame(_)), input.as_ptr());
     let (room, most) = match room {
         Room::Frame(missing) => (limits::READ_CHUNK.max(missing.min(input.len())), usize::MAX),
         Room::Response(missing) if input.len() + missing > limits::READ_CHUNK && missing > 0 => {
@@ -96,9 +98,25 @@ fn poll_read(
         *input = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
     }
     input.reserve(room);
+    if is_frame && input.capacity() > 2 * limits::READ_CHUNK && input.as_ptr() != before {
+        align(input, room);
+    }
     match ready!(poll_read_buf(Pin::new(stream), cx, &mut input.limit(most))) {
         Ok(0) => Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into())),
         read => Poll::Ready(read),
+    }
+}
+
+/// Moves a short content to the next page, if `room` remains.
+///
+/// On AMD's Zen 3 the kernel's `rep movsb` is 14 times slower if the target lies 1 to 31 bytes further into its page than the source. Without
+/// this, the cost of large requests would depend on where the heap had room for their buffer.
+fn align(input: &mut BytesMut, room: usize) {
+    let (len, padding) = (input.len(), input.as_ptr().addr().wrapping_neg() % PAGE);
+    if len <= limits::READ_CHUNK && len + padding + room <= input.capacity() {
+        input.resize(len + padding, 0);
+        input.copy_within(..len, padding);
+        input.advance(padding);
     }
 }
 
@@ -143,6 +161,20 @@ mod tests {
         let address = listener.local_addr().expect("bound");
         let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
         (Transport::from(near.expect("connects")), far.expect("accepts").0)
+    }
+
+    #[test]
+    fn an_aligned_buffer_keeps_its_bytes_and_its_room() {
+        for (len, skipped) in [(0, 1), (100, 0), (3 * PAGE, 17)] {
+            let content = Vec::from_iter((0..251).cycle().take(len));
+            let mut input = BytesMut::with_capacity(4 * limits::READ_CHUNK).split_off(skipped);
+            input.extend_from_slice(&content);
+            let whole = input.capacity();
+            align(&mut input, whole - len);
+            assert_eq!(input.capacity(), whole);
+            align(&mut input, limits::READ_CHUNK);
+            assert_eq!((input.as_ptr().addr() % PAGE, &input[..]), (0, &content[..]));
+        }
     }
 
     #[tokio::test]

@@ -29,4 +29,3 @@ mod wake_list;
 mod workers;
 
 pub use listener::{BindError, DataPlane, VirtualListener};
-pub use sys::allocator::PageAligned;

@@ -2,8 +2,6 @@
 
 #![allow(unsafe_code, reason = "a foreign function cannot be declared without it")]
 
-pub(crate) mod allocator;
-
 use std::{io, os::fd::BorrowedFd};
 use tokio::io::{Interest, unix::AsyncFd};
 

@@ -5,10 +5,9 @@ use super::{
     format::{GUARDED, NEWEST},
     routing::StoredRouting,
 };
-use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 use serde::Deserialize;
 use std::{collections::BTreeMap, io, sync::Arc};
-use uuid::{Builder, Uuid};
+use uuid::Uuid;
 
 /// The text before the state. The checksum covers the bytes between it and the last brace.
 const BODY: &str = "\"state\":";
@@ -122,11 +121,7 @@ pub(crate) fn is_guarded(text: &str) -> bool {
     format.is_some_and(|(format, _)| format.parse().is_ok_and(|format: u64| format >= GUARDED))
 }
 
-/// A shortened SHA-1, against damage but not against forgery. It equals [`Uuid::new_v5`], which lacks the processor's SHA instructions.
+/// A shortened SHA-1, against damage but not against forgery.
 pub(crate) fn digest(text: &str) -> String {
-    let mut hash = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
-    hash.update(Uuid::NAMESPACE_OID.as_bytes());
-    hash.update(text.as_bytes());
-    let first = hash.finish().as_ref().first_chunk().copied().unwrap_or_default();
-    Builder::from_sha1_bytes(first).into_uuid().simple().to_string()
+    Uuid::new_v5(&Uuid::NAMESPACE_OID, text.as_bytes()).simple().to_string()
 }
