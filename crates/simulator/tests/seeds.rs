@@ -98,10 +98,10 @@ fn the_help_names_the_command() {
     assert!(simulate(&["--help"]).contains("cargo xtask simulate"));
 }
 
-/// A commit in flight at a reset, and drains while a member reconnects or looks for its offsets.
+/// A commit in flight at a reset, drains while a member reconnects or looks for its offsets, and a write that arrives after a switch.
 #[test]
 fn seeds_with_rare_coincidences_have_no_violation() {
-    for seed in ["83301", "43497", "66242", "70362", "76467", "85812"] {
+    for seed in ["83301", "43497", "66242", "70362", "76467", "85812", "3072000"] {
         assert!(simulate(&["--seed", seed]).contains(" passes: "), "{seed}");
     }
 }
