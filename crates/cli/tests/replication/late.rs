@@ -116,3 +116,15 @@ fn a_write_that_reaches_the_old_cluster_after_its_copy_has_begun_is_hidden() {
     world.switch(PRIMARY);
     assert_eq!([ORDERS, TABLE].map(|of| world.client.numbered(of)), ["0:k=1 1:l=2 2:m=3", "0:k=1 1:l=2"]);
 }
+
+#[test]
+fn a_new_write_on_the_old_cluster_stops_its_copy() {
+    let world = World::copied(2, "a");
+    world.switch(SECONDARY);
+    world.client.write(ORDERS, "b");
+    world.direct[PRIMARY].until_read(ORDERS, "a b");
+
+    world.direct[PRIMARY].write(ORDERS, "own");
+
+    world.until_reported(PRIMARY, ORDERS, &serde_json::json!({ "state": "stopped" }));
+}
