@@ -211,6 +211,9 @@ async fn no_newcomer_starts_on_another_etcd_until_the_members_have_stopped() {
     let other = block_in_place(|| etcd_or_skip("a second etcd")).expect("as the first");
     world.add(1, PEERS, "");
     world.switch(0, "secondary");
+    // The drain ends with a fence, which holds clients until etcd has stored its end.
+    world.until_active(0, "secondary");
+    produce(world.client(0), "moved", 9).await;
     until_armed(&world, &[0]);
     world.etcd = [other];
     until_lease(&world, &[0], "failsafe");

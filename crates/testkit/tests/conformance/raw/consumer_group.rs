@@ -465,6 +465,8 @@ fn described(context: &Context<'_>) -> Result<(), String> {
     let mut member = Member::new(context, "consumer-described", "member", &[&topic])?.joined()?;
     eventually(|| {
         same("heartbeat", member.beat(&topic)?, 0)?;
+        // A coordinator learns of a topic later than its broker, and a group without partitions is stable too.
+        same("partitions", member.assigned.len(), 2)?;
         same("state", member.describe()?.str("GroupState"), "Stable")
     })?;
     let seen = member.describe()?;
