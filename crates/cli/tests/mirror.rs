@@ -72,7 +72,7 @@ async fn produce(client: ClientConfig, stop: CancellationToken, notes: Notes) {
             let event = match queued.await {
                 Ok(acked) => {
                     let o = u64::try_from(acked.offset).unwrap_or(u64::MAX);
-                    clients::Event::Ack { t: now(), p: partition, o, seq }
+                    clients::Event::Ack { t: now(), p: partition, o, seq, sent: None }
                 }
                 Err(error) => clients::Event::Err { t: now(), fatal: false, msg: error.to_string() },
             };

@@ -112,11 +112,12 @@ public final class Driver {
     }
 
     private static Callback acknowledged(long seq) {
+        long sent = Lines.now();
         return (meta, e) -> {
             if (e != null) {
                 Lines.error(e, fatal(e));
             } else {
-                Lines.print(Lines.event("ack").put("p", meta.partition()).put("o", meta.offset()).put("seq", seq));
+                Lines.print(Lines.event("ack").put("p", meta.partition()).put("o", meta.offset()).put("seq", seq).put("sent", sent));
             }
         };
     }

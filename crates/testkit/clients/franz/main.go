@@ -142,12 +142,13 @@ func produce(stop context.Context, s spec, opts []kgo.Opt) error {
 			record.Key = make([]byte, s.KeyBytes)
 			rand.Read(record.Key)
 		}
+		sent := time.Now().UnixNano()
 		client.TryProduce(context.Background(), record, func(r *kgo.Record, err error) {
 			if err != nil {
 				fail(err, errors.Is(err, kerr.InvalidProducerEpoch) || errors.Is(err, kerr.ProducerFenced))
 				return
 			}
-			emit("ack", fields{"p": r.Partition, "o": r.Offset, "seq": seq})
+			emit("ack", fields{"p": r.Partition, "o": r.Offset, "seq": seq, "sent": sent})
 		})
 		select {
 		case <-ticker.C:

@@ -18,9 +18,14 @@ CompressionCodecs[CompressionTypes.ZSTD] = () => ({ decompress: require('@mongod
 const spec = JSON.parse(process.argv[2])
 let stopped = false
 
+/** @returns {number} Nanoseconds since 1970. */
+function now() {
+  return Math.round((performance.timeOrigin + performance.now()) * 1e6)
+}
+
 /** Prints one line of the protocol, stamped with the wall clock in nanoseconds. */
 function emit(ev, fields = {}) {
-  process.stdout.write(JSON.stringify({ t: Math.round((performance.timeOrigin + performance.now()) * 1e6), ev, ...fields }) + '\n')
+  process.stdout.write(JSON.stringify({ t: now(), ev, ...fields }) + '\n')
 }
 
 function error(e, fatal) {
@@ -78,8 +83,9 @@ async function produce() {
     const topic = (seq % 2 === 1 && spec.other_topic) || spec.topic
     const named = spec.keys ? `${spec.client}-${seq % spec.keys}` : null
     const key = topic === spec.topic && spec.key_bytes ? randomBytes(spec.key_bytes) : named
+    const sent = now()
     const one = send(topic, { partition, key, value: `${spec.client}-${seq}` })
-      .then(([{ baseOffset }]) => emit('ack', { p: partition, o: Number(baseOffset ?? -1), seq }))
+      .then(([{ baseOffset }]) => emit('ack', { p: partition, o: Number(baseOffset ?? -1), seq, sent }))
       .catch((e) => error(e, false))
       .finally(() => sending.delete(one))
     sending.add(one)

@@ -39,12 +39,13 @@ async def produce(spec, stop):
 
 
 async def send(producer, spec, seq, turn):
+    sent = time.time_ns()
     try:
         # Sends that wait for room wake up in any order: those to one partition are queued one after the other.
         async with turn:
             queued = await producer.send(*spec.record(seq), partition=seq % spec.partitions)
         meta = await queued
-        emit("ack", p=meta.partition, o=meta.offset, seq=seq)
+        emit("ack", p=meta.partition, o=meta.offset, seq=seq, sent=sent)
     except KafkaError as e:
         error(e)
 

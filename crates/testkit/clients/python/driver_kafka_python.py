@@ -1,5 +1,7 @@
 """One producer, one group consumer or one administrator of kafka-python."""
 
+import time
+
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import KafkaAdminClient
 from kafka.errors import KafkaError
@@ -24,12 +26,13 @@ def config(spec):
 def produce(spec, stop):
     producer = KafkaProducer(**{"acks": "all", **config(spec)})
     for seq in spec.numbered(stop):
+        sent = time.time_ns()
         try:
             future = producer.send(*spec.record(seq), partition=seq % spec.partitions)
         except KafkaError as e:
             error(e)
             continue
-        future.add_callback(lambda m, seq=seq: emit("ack", p=m.partition, o=m.offset, seq=seq))
+        future.add_callback(lambda m, seq=seq, sent=sent: emit("ack", p=m.partition, o=m.offset, seq=seq, sent=sent))
         future.add_errback(error)
     producer.close(timeout=spec.flush)
 

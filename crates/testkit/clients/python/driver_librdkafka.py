@@ -29,11 +29,13 @@ def config(spec):
 
 
 def delivered(seq):
+    sent = time.time_ns()
+
     def report(e, message):
         if e is not None:
             error(e, e.fatal())
         else:
-            emit("ack", p=message.partition(), o=message.offset(), seq=seq)
+            emit("ack", p=message.partition(), o=message.offset(), seq=seq, sent=sent)
 
     return report
 

@@ -114,7 +114,9 @@ func produce(stop context.Context, s spec, c *sarama.Config) error {
 	var answers sync.WaitGroup
 	answers.Go(func() {
 		for message := range producer.Successes() {
-			emit("ack", fields{"p": message.Partition, "o": message.Offset, "seq": message.Metadata})
+			ack := message.Metadata.(fields)
+			ack["p"], ack["o"] = message.Partition, message.Offset
+			emit("ack", ack)
 		}
 	})
 	answers.Go(func() {
@@ -126,7 +128,7 @@ func produce(stop context.Context, s spec, c *sarama.Config) error {
 	defer ticker.Stop()
 	for seq := int64(0); stop.Err() == nil; seq++ {
 		message := &sarama.ProducerMessage{
-			Topic: s.Topic, Partition: int32(seq % s.Partitions), Metadata: seq,
+			Topic: s.Topic, Partition: int32(seq % s.Partitions), Metadata: fields{"seq": seq, "sent": time.Now().UnixNano()},
 			Value: sarama.StringEncoder(fmt.Sprintf("%s-%d", s.Client, seq)),
 		}
 		if s.OtherTopic != "" && seq%2 == 1 {

@@ -96,6 +96,8 @@ pub enum Event {
         o: u64,
         /// Sequence number of the record.
         seq: u64,
+        /// When the library got the record.
+        sent: Option<u64>,
     },
     /// A record was consumed.
     Rec {
@@ -279,10 +281,10 @@ mod tests {
     #[test]
     fn events_are_read_as_the_drivers_print_them() {
         let ack: Event = serde_json::from_str(r#"{"t":5,"ev":"ack","p":1,"o":7,"seq":3}"#).unwrap();
-        assert_eq!(ack, Event::Ack { t: 5, p: 1, o: 7, seq: 3 });
+        assert_eq!(ack, Event::Ack { t: 5, p: 1, o: 7, seq: 3, sent: None });
         let without_offset: Event =
             serde_json::from_str(r#"{"t":5,"ev":"ack","p":1,"o":-1,"seq":3}"#).unwrap();
-        assert_eq!(without_offset, Event::Ack { t: 5, p: 1, o: u64::MAX, seq: 3 });
+        assert_eq!(without_offset, Event::Ack { t: 5, p: 1, o: u64::MAX, seq: 3, sent: None });
         let err: Event = serde_json::from_str(r#"{"ev":"err","fatal":true,"msg":"m","t":6}"#).unwrap();
         assert_eq!(err, Event::Err { t: 6, fatal: true, msg: "m".to_owned() });
     }

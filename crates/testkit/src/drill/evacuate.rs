@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn each_fault_is_counted_in_its_column() {
         let count = |new: &[&str], read: &[&str]| {
-            let acks = [0, 1].map(|seq| Event::Ack { t: 0, p: 0, o: seq, seq });
+            let acks = [0, 1].map(|seq| Event::Ack { t: 0, p: 0, o: seq, seq, sent: None });
             let record = |value: &&str| Event::Rec { t: 0, p: 0, o: 0, v: (*value).to_owned() };
             let read = of_events("c", &[], &read.iter().map(record).collect::<Vec<_>>());
             faults(&of_events("p", &acks, &[]), &read, [&log_of(&["p-0"]), &log_of(new)])

@@ -31,7 +31,7 @@ pub struct Ack {
     /// When the client's callback ran, wall clock in nanoseconds.
     pub at: u64,
     /// A moment at which the answer had not arrived yet. On a busy machine a client reads late what came early, so only this shows
-    /// that a cluster answered late. Drivers know no more than when they read it: then it is the same as `at`.
+    /// that a cluster answered late.
     pub after: u64,
     /// Partition.
     pub partition: u32,

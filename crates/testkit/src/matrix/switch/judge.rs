@@ -111,7 +111,7 @@ mod tests {
     }
 
     fn verdict(primary: &[&str], secondary: &[&str], read: &[&str], more: &[Event]) -> Verdict {
-        let acks = [0, 1].map(|seq| Event::Ack { t: 1, p: 0, o: seq, seq });
+        let acks = [0, 1].map(|seq| Event::Ack { t: 1, p: 0, o: seq, seq, sent: None });
         let record = |v: &&str| Event::Rec { t: 2, p: 0, o: 0, v: (*v).to_owned() };
         let consumed: Vec<Event> = read.iter().map(record).chain(more.iter().cloned()).collect();
         let history = of_events("c", &acks, &consumed);

@@ -111,7 +111,8 @@ impl Judge<'_> {
         let mut all = Vec::new();
         for of in self.seen {
             let commits = Attempt::all(&of.transactional).into_iter().filter(|a| a.end == TxnEnd::Committed);
-            let commits: Vec<Event> = commits.map(|a| Event::Ack { t: a.at, p: 0, o: 0, seq: a.n }).collect();
+            let commits: Vec<Event> =
+                commits.map(|a| Event::Ack { t: a.at, p: 0, o: 0, seq: a.n, sent: None }).collect();
             for (kind, events) in [("transactional", &commits), ("idempotent", &of.idempotent)] {
                 let silent = silences(&of_events(of.name, events, &[]), begun);
                 all.push((format!("{}, {kind}", of.name), Figure::of(silent.into_iter().map(Some))));
@@ -196,7 +197,7 @@ mod tests {
         let seen = [Seen {
             name: "c",
             transactional: (0..2).map(|n| Event::Txn { t: 0, n, a: n + 1, end: TxnEnd::Committed }).collect(),
-            idempotent: vec![Event::Ack { t: 0, p: 0, o: 0, seq: 0 }, Event::Done { t: 0 }],
+            idempotent: vec![Event::Ack { t: 0, p: 0, o: 0, seq: 0, sent: None }, Event::Done { t: 0 }],
             consumer: read.iter().map(record).collect(),
         }];
         let held = |values: &[&str]| values.iter().map(|value| ((*value).to_owned(), 1)).collect();
