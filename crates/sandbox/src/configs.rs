@@ -62,10 +62,11 @@ const CHOICES: [(&str, &[&str]); 2] = [
 ];
 
 /// Settings of brokers that tools look for.
-pub(crate) const BROKER: [Setting; 12] = [
+pub(crate) const BROKER: [Setting; 13] = [
     ("auto.create.topics.enable", "false", Kind::Boolean),
     ("background.threads", "10", Kind::Int),
     ("default.replication.factor", "1", Kind::Int),
+    ("group.initial.rebalance.delay.ms", "3000", Kind::Int),
     ("log.cleanup.policy", "delete", Kind::List),
     ("log.retention.bytes", "-1", Kind::Long),
     ("log.retention.ms", "604800000", Kind::Long),

@@ -28,6 +28,7 @@ const OFFSET_FETCH: Api = (9, 5);
 const JOIN_GROUP: Api = (11, 3);
 const HEARTBEAT: Api = (12, 2);
 const SYNC_GROUP: Api = (14, 2);
+const DESCRIBE_GROUPS: Api = (15, 2);
 const CREATE_TOPICS: Api = (19, 4);
 const DELETE_TOPICS: Api = (20, 3);
 const DELETE_RECORDS: Api = (21, 1);
@@ -157,17 +158,29 @@ impl Client {
         self.call(OFFSET_COMMIT, &Struct::new().with("GroupId", group).with("Topics", topics));
     }
 
-    /// Becomes the only member of a group, with a session that outlasts any test. Returns the fields that name it.
+    /// Becomes a member of a group, with a session that outlasts any test. Returns the fields that name it.
     pub(super) fn join(&self, group: &str) -> Struct {
-        let protocol = Struct::new().with("Name", "any").with("Metadata", Bytes::new());
+        self.join_with(group, "range")
+    }
+
+    pub(super) fn join_with(&self, group: &str, assignor: &str) -> Struct {
+        let protocol = Struct::new().with("Name", assignor).with("Metadata", Bytes::from_static(&[0; 10]));
         let named = Struct::new().with("GroupId", group);
-        let join = named.clone().with("ProtocolType", "test").with("Protocols", vec![protocol]);
+        let join = named.clone().with("ProtocolType", "consumer").with("Protocols", vec![protocol]);
         let joined = self
             .call(JOIN_GROUP, &join.with("SessionTimeoutMs", 1_800_000).with("RebalanceTimeoutMs", 60_000));
         let member =
             named.with("MemberId", joined.str("MemberId")).with("GenerationId", joined.i32("GenerationId"));
         self.call(SYNC_GROUP, &member);
         member
+    }
+
+    /// The state of a group, and the number of its members.
+    pub(super) fn members(&self, group: &str) -> (String, usize) {
+        self.call(FIND_COORDINATOR, &Struct::new().with("Key", group));
+        let answer = self.call(DESCRIBE_GROUPS, &Struct::new().with("Groups", vec![Value::from(group)]));
+        let found = answer.structs("Groups").next().expect("the group");
+        (found.str("GroupState").to_owned(), found.structs("Members").count())
     }
 
     /// The error code of one heartbeat.

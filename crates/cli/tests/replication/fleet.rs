@@ -18,7 +18,7 @@ fn fleet(etcd: &Etcd, instances: usize) -> World {
     world
 }
 
-fn join(world: &mut World, etcd: &Etcd) {
+pub(super) fn join(world: &mut World, etcd: &Etcd) {
     let host = host(world.instances.len().try_into().expect("few"));
     world.add_instance(&state(std::slice::from_ref(etcd), host, "on_state_loss: fence"));
 }

@@ -8,6 +8,7 @@ mod fleet;
 mod late;
 mod migrated_tables;
 mod mirrored_migrations;
+mod placeholders;
 mod readiness;
 mod records;
 mod routes;

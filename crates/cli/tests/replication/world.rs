@@ -106,6 +106,11 @@ impl World {
         self.client = Client::new(listen);
     }
 
+    /// A further client of the last instance.
+    pub(super) fn connect(&self) -> Client {
+        Client::new((self.instance().admin.ip(), self.ports[0]).into())
+    }
+
     /// Writes the first records of a partition, and waits until all clusters have them.
     pub(super) fn write_copied(&self, to: Partition<'_>, words: &str) {
         self.client.write(to, words);

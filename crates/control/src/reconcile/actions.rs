@@ -50,11 +50,13 @@ impl Reconciler {
         }
         let was_unsettled =
             self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
+        let forms = !self.groups_to_form(at).is_empty();
         let chain = &mut self.chains[at];
+        chain.machine.set_forms(forms);
         // Passthrough sees no requests.
         chain.machine.set_settles(chain.passthrough.is_none());
         chain.note_unready(&self.clusters);
-        let was_parting = chain.machine.parting().is_some();
+        let before = (chain.machine.is_forming(), chain.machine.holds_transactions());
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);
         let now = self.around.clock.now();
@@ -74,7 +76,7 @@ impl Reconciler {
         if self.fleet.is_some() {
             let machine = &mut self.chains[at].machine;
             machine.hold_fence();
-            if machine.parting().is_some() != was_parting {
+            if (machine.is_forming(), machine.holds_transactions()) != before {
                 // The others have to hold transactions back too.
                 self.save();
             }

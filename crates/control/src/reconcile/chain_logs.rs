@@ -13,6 +13,7 @@ mod switched;
 pub(crate) use switched::SwitchedLogs;
 
 use super::copies::Copies;
+use crate::jobs::placeholders::Forming;
 use kept::Kept;
 use late::LateRecords;
 use mirroring::Mirroring;
@@ -100,6 +101,8 @@ pub(crate) struct ChainLogs {
     joined_by: Option<Now>,
     /// When to check next whether they have.
     joined_check: Now,
+    /// The placeholders of the last planned switch.
+    pub(super) forming: Option<Forming>,
     /// The move that is changing these logs.
     pub(super) moving: Option<Move>,
     /// When the last fence began, and the reads of the old cluster's ends then.
@@ -162,6 +165,7 @@ impl ChainLogs {
             returned_at: BTreeMap::new(),
             awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
+            forming: None,
             moving: None,
             fenced: (now, 0),
             awaited_until: Now::ZERO,

@@ -120,6 +120,7 @@ impl Handover {
             Fact::JoinedEarlier(..)
             | Fact::Owns(..)
             | Fact::Disowned(_)
+            | Fact::Placeholder(..)
             | Fact::Left(_)
             | Fact::Reset(_)
             | Fact::Reported(..) => {

@@ -151,7 +151,8 @@ impl Follower {
         }
         let (side, mut admin) = self.target.of(group).await?;
         let _writing = link.begin_write().await;
-        side.ask(admin.commit(group, &changed)).await
+        let placeholder = link.around.members.placeholder(&side.cluster.name, group);
+        side.ask(admin.commit_as(placeholder, group, &changed)).await
     }
 }
 

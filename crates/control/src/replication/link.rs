@@ -10,7 +10,7 @@ use pointsman_core::{
     Now,
     cluster::Cluster,
     fleet::facts::{Fact, Journal},
-    groups::Groups,
+    groups::{Groups, members::Members},
     log::{
         self, ClusterId, Logs, Places, Span, Topics,
         copy::{BadBatch, Cursor},
@@ -63,6 +63,7 @@ pub(crate) struct Around {
     /// Only in a fleet.
     pub(crate) journal: Option<Arc<Journal>>,
     pub(crate) groups: Arc<Groups>,
+    pub(crate) members: Arc<Members>,
     /// Two standbys may have the same late records, so only one delivers at a time.
     pub(crate) delivering: Arc<tokio::sync::Mutex<()>>,
     pub(crate) clock: Clock,

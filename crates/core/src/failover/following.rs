@@ -26,7 +26,10 @@ impl Saved {
     /// cannot be suspended, because a leader relies on their confirmations.
     pub fn without_parting(&self) -> Option<Self> {
         let phases = self.phases.as_deref().filter(|of| of.parting.is_some() && of.settling.is_none())?;
-        Some(Self { phases: Some(Box::new(Phases { parting: None, ..phases.clone() })), ..self.clone() })
+        Some(Self {
+            phases: Some(Box::new(Phases { parting: None, forming: false, ..phases.clone() })),
+            ..self.clone()
+        })
     }
 
     /// What an instance serves with while it cannot reach etcd. A switch whose activation it has not read is suspended: the term before
@@ -61,6 +64,7 @@ impl Machine {
             last,
             epoch_base,
             parting,
+            forming: self.is_forming(),
             settling: self.settling(),
             pending,
             fence,
@@ -82,9 +86,9 @@ impl Machine {
         *self = Self { seen, full_topic, settles: self.settles, ..restored };
         self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
         let Some(phases) = saved.phases.clone() else { return };
-        let Phases { last, epoch_base, parting, settling, pending, fence, drain, .. } = *phases;
+        let Phases { last, epoch_base, parting, forming, settling, pending, fence, drain, .. } = *phases;
         (self.last, self.term, self.epoch_base) = (last, saved.term, epoch_base);
-        self.parting = parting.map(|parting| self.new_parting(parting, settling, now));
+        self.parting = parting.map(|parting| self.new_parting(parting, forming, settling, now));
         match (pending, fence, drain) {
             (Some(left), Some(_), _) => self.phase = Phase::Closing(left, Now::MAX),
             (Some(left), None, _) => self.phase = Phase::Closed(Some(left)),

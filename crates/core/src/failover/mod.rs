@@ -86,6 +86,8 @@ pub enum Input {
         /// Generation of the snapshot without active cluster, or of the one in which consumers wait.
         generation: u64,
     },
+    /// The end of the step for which [`Machine::is_forming`] holds.
+    GroupsFormed,
     /// The end of all transactions that [`Machine::parting`] waits for, with no new one begun.
     TransactionsEnded,
     /// No produce is in flight any more.
@@ -173,6 +175,7 @@ pub struct Machine {
     /// See [`Machine::take_move`].
     fenced: Option<Move>,
     settles: bool,
+    forms: bool,
     consumer_phase: ConsumerPhase,
     /// Epoch base of the active cluster, or of the next one.
     epoch_base: i32,
@@ -257,6 +260,7 @@ impl Machine {
             parting: None,
             fenced: None,
             settles: false,
+            forms: false,
             consumer_phase: ConsumerPhase::Together,
             epoch_base: 0,
             term: 0,
@@ -362,6 +366,7 @@ impl Machine {
             Input::Behind { generation } if generation == self.since => self.stay(),
             Input::Behind { .. } => {}
             Input::Fenced { generation } => self.pass_consumers_fence(generation, moment.now),
+            Input::GroupsFormed => self.complete(Step::Form, self.since, moment.now),
             Input::TransactionsEnded => self.complete(Step::Prepare, self.since, moment.now),
             Input::Settled { generation } => self.complete(Step::Hold, generation, moment.now),
             Input::Read { .. } | Input::Committed { .. } => self.note_drain(&input),

@@ -1,18 +1,18 @@
 //! A *move* takes the producers of some topics to another span or cluster. Switch, failover, migration and evacuation share its steps:
 //!
-//! | kind | prepare | hold | fence | measure | store |
-//! | --- | --- | --- | --- | --- | --- |
-//! | [`Kind::Switch`] | goes on | goes on | gives up | yes | yes |
-//! | [`Kind::Failover`] | | | yes | yes | yes |
-//! | [`Kind::InPlace`] | | gives up, except in a fleet | yes | yes | yes |
-//! | [`Kind::Migration`] | gives up | gives up | | yes | yes |
+//! | kind | form | prepare | hold | fence | measure | store |
+//! | --- | --- | --- | --- | --- | --- | --- |
+//! | [`Kind::Switch`] | goes on | goes on | goes on | gives up | yes | yes |
+//! | [`Kind::Failover`] | | | | yes | yes | yes |
+//! | [`Kind::InPlace`] | | | gives up, except in a fleet | yes | yes | yes |
+//! | [`Kind::Migration`] | | gives up | gives up | | yes | yes |
 //!
 //! A cell says what follows if the step is overdue. With "yes" the work of the step has its own limits. Clients are released after the last
 //! step, which without one log is the fence. A move that gives up has changed no log.
 
 use crate::{
     Now,
-    limits::{FENCED_ENDS_WAIT, SETTLE_WAIT},
+    limits::{FENCED_ENDS_WAIT, FORM_WAIT, SETTLE_WAIT},
 };
 
 /// A move in progress. Its owner does the work of each step, reports the end of it, and asks what follows.
@@ -43,6 +43,8 @@ pub enum Kind {
 /// The steps in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
+    /// Placeholders form the groups on the target. Clients notice nothing.
+    Form,
     /// Work that must not cross the move ends: transactions, or fetches of a former span.
     Prepare,
     /// Produces in flight are answered, and no other begins.
@@ -70,6 +72,7 @@ impl Move {
     /// A move that begins with this step, or that another instance has brought so far.
     pub fn new(kind: Kind, step: Step, generation: u64, now: Now) -> Self {
         let until = match (kind, step) {
+            (_, Step::Form) => now + FORM_WAIT,
             (_, Step::Prepare | Step::Hold) => now + SETTLE_WAIT,
             _ => Now::MAX,
         };
@@ -104,6 +107,7 @@ impl Move {
     /// What follows now; `None`: the step goes on.
     pub fn turn(&self, now: Now) -> Option<Turn> {
         let next = match (self.kind, self.step) {
+            (_, Step::Form) => Turn::Enter(Step::Prepare),
             (_, Step::Prepare) => Turn::Enter(Step::Hold),
             (Kind::Migration, Step::Hold) | (_, Step::Fence) => Turn::Enter(Step::Measure),
             (_, Step::Hold) => Turn::Enter(Step::Fence),

@@ -1,4 +1,4 @@
-//! The first two steps of a planned switch, during which the old cluster still serves: open transactions end, and then it *settles*.
+//! The first steps of a planned switch, during which the old cluster still serves: groups are formed, open transactions end, and then it *settles*.
 //!
 //! To settle is to answer the produces in flight while no other request begins. A produce without an answer would be retried on the new
 //! cluster, although the old one may have written it. A cluster that loses quorum is left at once.
@@ -25,6 +25,21 @@ impl Machine {
         self.parting.as_ref().map(|parting| &parting.to)
     }
 
+    /// Whether that move waits until groups are formed on its target.
+    pub fn is_forming(&self) -> bool {
+        self.parting.as_ref().is_some_and(|parting| parting.moving.step() == Step::Form)
+    }
+
+    /// Whether that move has come so far that no transaction may begin.
+    pub fn holds_transactions(&self) -> bool {
+        self.parting.is_some() && !self.is_forming()
+    }
+
+    /// Sets whether a planned move begins with forming groups. By default it does not.
+    pub fn set_forms(&mut self, forms: bool) {
+        self.forms = forms;
+    }
+
     /// The generation since which the active cluster settles.
     pub fn settling(&self) -> Option<u64> {
         self.parting.as_ref()?.moving.at(Step::Hold)
@@ -40,19 +55,21 @@ impl Machine {
         if !matches!(self.phase, Phase::Serving(_)) {
             return self.leave(Some(to), reason, None, moment);
         }
-        self.parting = Some(self.new_parting((to, reason), None, moment.now));
+        self.parting = Some(self.new_parting((to, reason), self.forms, None, moment.now));
         self.advance_parting(moment).unwrap_or_default()
     }
 
-    /// A switch that holds produces since the generation `settling`, or (`None`) waits for transactions.
+    /// A switch that holds produces since the generation `settling`, or (`None`) forms groups or waits for transactions.
     pub(super) fn new_parting(
         &self,
         (to, reason): (Arc<str>, Reason),
+        forms: bool,
         settling: Option<u64>,
         now: Now,
     ) -> Parting {
         let moving = match settling {
             Some(generation) => Move::new(Kind::Switch, Step::Hold, generation, now),
+            None if forms => Move::new(Kind::Switch, Step::Form, self.since, now),
             None => Move::new(Kind::Switch, Step::Prepare, self.since, now)
                 .with_deadline(now + self.rules.transaction_wait),
         };
@@ -72,6 +89,10 @@ impl Machine {
     pub(super) fn advance_parting(&mut self, moment: &mut Moment<'_>) -> Option<Vec<Action>> {
         let turn = self.parting.as_ref()?.moving.turn(moment.now)?;
         let mut parting = self.parting.take()?;
+        if turn == Turn::Enter(Step::Prepare) {
+            self.parting = Some(self.new_parting((parting.to, parting.reason), false, None, moment.now));
+            return self.advance_parting(moment);
+        }
         let can_answer = self.active().is_some_and(|active| self.standing(active) == Standing::Quorum);
         if !self.settles || !can_answer || turn != Turn::Enter(Step::Hold) {
             let actions = self.leave(Some(parting.to), parting.reason, None, moment);

@@ -38,6 +38,9 @@ pub struct Phases {
     pub(super) epoch_base: i32,
     /// A planned switch that waits for transactions.
     pub(super) parting: Option<(Arc<str>, Reason)>,
+    /// As [`Machine::is_forming`]. A release without it holds transactions back meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) forming: bool,
     /// As [`Machine::settling`].
     #[serde(default)]
     pub(super) settling: Option<u64>,

@@ -46,6 +46,8 @@ pub enum Fact {
     Owns(GroupMember, (u64, i32), Option<(u64, Box<str>)>),
     /// One log: the offsets of this group were set or deleted by somebody who is no member. Its members do not keep their partitions.
     Disowned(Box<str>),
+    /// One log: a cluster's group has a placeholder with this member id and generation, or (`None`) has it no more.
+    Placeholder(Arc<str>, Box<str>, Option<(String, i32)>),
     /// A member has left.
     Left(GroupMember),
     /// The commit of this producer's transaction was in flight at a fence.
@@ -256,6 +258,9 @@ impl Fact {
             | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
             Self::Owns((_, group, id), _, successor) => {
                 FACT_BYTES + group.len() + id.len() + successor.as_ref().map_or(0, |(_, id)| id.len())
+            }
+            Self::Placeholder(_, group, named) => {
+                FACT_BYTES + group.len() + named.as_ref().map_or(0, |(id, _)| id.len())
             }
             Self::NoCommit(key, client) => key_bytes(key) + client.len(),
             Self::InDoubt(_) | Self::CommitsCopied(..) => FACT_BYTES,

@@ -15,6 +15,7 @@ pub mod inherited;
 mod interruptions;
 mod life;
 mod owners;
+mod placeholders;
 mod presence;
 mod restart;
 mod revocation;
@@ -34,6 +35,7 @@ use crate::{
 use life::Member;
 pub(crate) use life::{Join, Standing, Step};
 pub(crate) use owners::Round;
+pub use placeholders::Placeholder;
 use pointsman_wire::ApiKey;
 use std::{
     collections::HashMap,
@@ -66,6 +68,7 @@ struct Table {
     /// Number of interrupted rebalances so far.
     interruptions: u64,
     drained: Option<drained::Drained>,
+    placeholders: placeholders::Placeholders,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
     /// Only with peers.
@@ -90,6 +93,7 @@ impl Table {
             switched: None,
             interruptions: 0,
             drained: None,
+            placeholders: placeholders::Placeholders::default(),
             journal: None,
             outlet: None,
         }

@@ -17,6 +17,8 @@ pub const COORDINATOR_NOT_AVAILABLE: i16 = 15;
 pub const NOT_COORDINATOR: i16 = 16;
 /// The coordinator is loading its log. Clients retry.
 pub const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+/// The request names another generation than its group has.
+pub const ILLEGAL_GENERATION: i16 = 22;
 /// The group rebalances. Members commit and rejoin.
 pub const REBALANCE_IN_PROGRESS: i16 = 27;
 /// The group does not know the member, which has to rejoin.

@@ -61,8 +61,13 @@ fn describe(call: &Call<'_>, world: &World, resource: &Struct) -> Result<Vec<Str
             let empty = BTreeMap::new();
             let own = view.broker_configs.get(&broker).unwrap_or(&empty);
             let all = view.broker_configs.get(&None).unwrap_or(&empty);
-            let server =
-                BTreeMap::from([("min.insync.replicas".to_owned(), world.default_min_isr().to_string())]);
+            let server = BTreeMap::from([
+                ("min.insync.replicas".to_owned(), world.default_min_isr().to_string()),
+                (
+                    "group.initial.rebalance.delay.ms".to_owned(),
+                    world.groups.config.initial_rebalance_delay.as_millis().to_string(),
+                ),
+            ]);
             let layers: Layers<'_> = match broker {
                 Some(_) => {
                     vec![(own, DYNAMIC_BROKER), (all, DYNAMIC_DEFAULT_BROKER), (&server, STATIC_BROKER)]

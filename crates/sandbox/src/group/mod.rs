@@ -79,7 +79,7 @@ impl Default for GroupConfig {
 /// The groups of a cluster.
 #[derive(Debug)]
 pub(crate) struct Groups {
-    config: GroupConfig,
+    pub(crate) config: GroupConfig,
     groups: BTreeMap<String, Group>,
     tickets: Tickets,
     /// Commits so far, of all groups.

@@ -324,7 +324,10 @@ impl Resets {
     fn settled(&self, name: &str) -> Result<Arc<VirtualCluster>, ResetError> {
         let found = self.named(name)?;
         let moves = |chain: &Chain| {
-            chain.switching || chain.settling || !matches!(chain.consumers, Consumers::Together)
+            chain.switching
+                || chain.settling
+                || chain.members.is_forming()
+                || !matches!(chain.consumers, Consumers::Together)
         };
         if found.passthrough.is_some() {
             Err(Code::Unsupported.because(refusals::PASSTHROUGH.problem()))

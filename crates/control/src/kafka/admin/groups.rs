@@ -2,7 +2,10 @@
 
 use super::{ANY, Admin, TOPICS, check, check_all, check_complete, numbers, strings};
 use crate::kafka::{CallError, Log};
-use pointsman_core::groups::assignment::{self, Assignment};
+use pointsman_core::groups::{
+    assignment::{self, Assignment},
+    members::Placeholder,
+};
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -23,6 +26,8 @@ pub(crate) struct Group {
     pub(crate) protocol: Protocol,
     /// Such as `consumer` or `connect`; only classic groups have one.
     pub(crate) protocol_type: String,
+    /// That of a stable classic group.
+    pub(crate) assignor: String,
     pub(crate) state: String,
     pub(crate) members: Vec<Member>,
 }
@@ -79,6 +84,7 @@ impl Admin<'_> {
             id: of.str("GroupId").into(),
             protocol,
             protocol_type: of.str("ProtocolType").into(),
+            assignor: of.str("ProtocolData").into(),
             state: of.str("GroupState").into(),
             members: of.structs("Members").map(|one| member(of, one)).collect(),
         };
@@ -123,7 +129,21 @@ impl Admin<'_> {
 
     /// Commits without a member. The coordinator accepts that only while the group is empty.
     pub(crate) async fn commit(&mut self, group: &str, commits: &Commits) -> Result<(), CallError> {
-        let answer = self.call(ApiKey::OFFSET_COMMIT, 2..=8, commit(group, commits)).await?;
+        self.commit_as(None, group, commits).await
+    }
+
+    /// The same for a group that may have a placeholder.
+    pub(crate) async fn commit_as(
+        &mut self,
+        member: Option<Placeholder>,
+        group: &str,
+        commits: &Commits,
+    ) -> Result<(), CallError> {
+        let mut request = commit(group, commits);
+        if let Some(member) = member {
+            request = member.adopt(request);
+        }
+        let answer = self.call(ApiKey::OFFSET_COMMIT, 2..=8, request).await?;
         check_complete(ApiKey::OFFSET_COMMIT, commits.keys(), &TOPICS.read(&answer, |_| ()))
     }
 

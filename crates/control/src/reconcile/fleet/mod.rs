@@ -384,7 +384,7 @@ impl Reconciler {
         let chains = self.chains.iter().zip(&fleet.chains).filter(|(chain, _)| has_cluster(chain)).map(
             |(chain, notes)| {
                 let transactions_ended =
-                    chain.machine.parting().is_some() && chain.open_transactions(&self.chains, now) == 0;
+                    chain.machine.holds_transactions() && chain.open_transactions(&self.chains, now) == 0;
                 let rejoined = chain.one_log.as_ref().map(ChainLogs::rejoined);
                 (
                     chain.id.name().into(),

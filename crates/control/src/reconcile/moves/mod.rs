@@ -11,6 +11,7 @@
 //! The failover machine owns the move of a chain up to its fence, because a loss of quorum can replace it. Then the chain's logs own it.
 
 mod fence;
+mod form;
 mod hold;
 mod prepare;
 mod store;
@@ -29,6 +30,7 @@ use pointsman_core::{
 impl Reconciler {
     /// Goes on with the move of a chain when all instances are ready for its next step.
     pub(super) fn advance_chain(&mut self, at: usize) {
+        self.check_placeholders(at);
         self.check_transactions(at);
         self.await_answers(at);
         if let Some(generation) =
@@ -78,7 +80,7 @@ impl Reconciler {
         let Some(moving) = &mut logs.moving else { return };
         let generation = moving.generation();
         match moving.turn(now) {
-            None | Some(Turn::Enter(Step::Prepare | Step::Hold)) => {}
+            None | Some(Turn::Enter(Step::Form | Step::Prepare | Step::Hold)) => {}
             // Otherwise one instance could fetch by the old spans what another has produced by the new ones. A single one stays in its hold.
             // The fence also waits out an instance that does not confirm the hold, so a fleet need not give up.
             Some(Turn::Enter(Step::Fence) | Turn::GiveUp) if self.fleet.is_some() => {

@@ -38,7 +38,7 @@ impl Reconciler {
     pub(in super::super) fn check_transactions(&mut self, at: usize) {
         let now = self.around.clock.now();
         let chain = &self.chains[at];
-        let waits = chain.machine.parting().is_some();
+        let waits = chain.machine.holds_transactions();
         let (holders, number) = chain.holders(&self.chains);
         holders.hold(number, waits || chain.machine.switching());
         if !waits || chain.machine.settling().is_some() {

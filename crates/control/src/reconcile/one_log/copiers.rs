@@ -114,6 +114,7 @@ impl Reconciler {
             has_permit: Box::new(move || permission() == first),
             journal: logs.journal(),
             groups: chain.handover.groups.clone(),
+            members: chain.handover.members.clone(),
             delivering: logs.copiers.delivering.clone(),
             clock: self.around.clock,
             tasks: self.around.tasks.child(),

@@ -28,6 +28,26 @@ fn a_planned_move_begins_when_transactions_have_ended_or_their_time_is_over() {
 }
 
 #[test]
+fn transactions_get_their_whole_time_after_groups_are_formed_or_overdue_also_on_a_follower() {
+    for formed in [true, false] {
+        let (mut world, mut follower) = (world(), world().machine);
+        let mut adopted = |world: &World| {
+            follower.adopt(&world.machine.saved_for_fleet(), world.now);
+            (follower.is_forming(), follower.holds_transactions())
+        };
+        world.machine.set_forms(true);
+        world.command(switch(false)).expect("decided");
+        assert_eq!((world.step(Input::TransactionsEnded), adopted(&world)), (vec![], (true, false)));
+
+        let actions =
+            if formed { world.step(Input::GroupsFormed) } else { world.at(crate::limits::FORM_WAIT) };
+
+        assert_eq!((actions, adopted(&world)), (vec![], (false, true)));
+        assert_eq!(world.machine.deadline(), Some(world.now + 10 * S));
+    }
+}
+
+#[test]
 fn a_failback_waits_too_and_is_not_decided_anew_meanwhile() {
     let mut world = world();
     world.standing("a", Standing::Lost);

@@ -1,6 +1,6 @@
 //! Group members in a fleet. A member may join through one instance, and come back after a switch through another.
 
-use super::{Group, Member, Members, Standing, Table};
+use super::{Group, Member, Members, Placeholder, Standing, Table};
 use crate::{
     fleet::facts::{Fact, GroupPartition, Journal, MemberPosition},
     groups::reported::Reported,
@@ -66,6 +66,10 @@ impl Members {
         self.table().learn_owner(fact);
         if let Fact::Reported(cluster, partition, position) = fact {
             return self.table().learn_reported(cluster, partition, position, now);
+        }
+        if let Fact::Placeholder(cluster, group, named) = fact {
+            let placeholder = named.clone().map(|(member, generation)| Placeholder { member, generation });
+            return self.table().note_placeholder((cluster.clone(), group.clone()), placeholder);
         }
         if let Fact::Reset(group) = fact {
             self.table().reset_stale(group);

@@ -167,7 +167,7 @@ impl Commit {
             self.pend(producer, cx, now);
             return Next::Answer(self.answer(cx));
         }
-        let calls = self.write_others();
+        let calls = self.write_others(cx);
         let then = Then::in_chain(move |answers, cx, now| {
             self.take_others(answers);
             self.remember(cx, now);
@@ -188,7 +188,7 @@ impl Commit {
         }
     }
 
-    pub(super) fn write_others(&mut self) -> Vec<Call> {
+    pub(super) fn write_others(&mut self, cx: &Context<'_>) -> Vec<Call> {
         let (mut calls, mut others) = (Vec::new(), Vec::new());
         for cluster in self.one_log.clusters.live() {
             let entry = |part: &Part| {
@@ -196,7 +196,7 @@ impl Commit {
                 Some(entries::new(&self.one_log, (&part.name, part.index), entry, &part.metadata))
             };
             let written = self.accepted().filter_map(|part| Some((&*part.name, entry(part)?)));
-            if let Some(call) = entries::write(cluster, &self.by.group, written) {
+            if let Some(call) = entries::write(cluster, &self.by.group, written, cx) {
                 calls.push(call);
                 others.push(cluster);
             }
@@ -269,9 +269,16 @@ impl Commit {
     }
 }
 
-/// Whether a cluster has no coordinator now, still lists members that have left it, or lacks the topic.
+/// Whether a cluster has no coordinator now, lists members that have left it, has dropped a placeholder's group, or lacks the topic.
 fn is_transient(code: i16) -> bool {
-    is_unavailable(code) || matches!(code, error::UNKNOWN_MEMBER_ID | error::UNKNOWN_TOPIC_OR_PARTITION)
+    is_unavailable(code)
+        || matches!(
+            code,
+            error::UNKNOWN_MEMBER_ID
+                | error::ILLEGAL_GENERATION
+                | error::GROUP_ID_NOT_FOUND
+                | error::UNKNOWN_TOPIC_OR_PARTITION
+        )
 }
 
 impl Committer {

@@ -4,7 +4,7 @@ use super::{Call, call};
 use crate::{
     limits::STANDBY_WAIT,
     log::{ClusterId, Entry, Stamp},
-    rules::commits,
+    rules::{Context, commits},
     snapshot::OneLog,
 };
 use pointsman_wire::{ApiKey, value::Struct};
@@ -37,13 +37,18 @@ pub(super) fn read(partition: &Struct) -> Option<(Entry, String)> {
     Some((Entry { offset, stamp }, metadata))
 }
 
-/// A commit of these partitions that no member makes; `None`: there are none.
+/// A commit of these partitions without a member, or in the name of a placeholder; `None`: there are none.
 pub(super) fn write<'a>(
     cluster: ClusterId,
     group: &str,
     partitions: impl IntoIterator<Item = (&'a str, Struct)>,
+    cx: &Context<'_>,
 ) -> Option<Call> {
-    let body = commits::without_member(commits::by_topic(partitions)?).with("GroupId", group);
+    let mut body = commits::without_member(commits::by_topic(partitions)?).with("GroupId", group);
+    let term = cx.chain.one_log.as_ref().and_then(|one_log| one_log.term(cluster));
+    if let Some(placeholder) = term.and_then(|term| cx.chain.members.placeholder(&term.cluster.name, group)) {
+        body = placeholder.adopt(body);
+    }
     Some(call(cluster, group, ApiKey::OFFSET_COMMIT, body, STANDBY_WAIT))
 }
 

@@ -114,7 +114,7 @@ impl Fetch {
         );
         let missing = taking.missing.into_iter().filter(|((cluster, _), _)| !taking.silent.contains(cluster));
         let calls =
-            missing.filter_map(|((cluster, group), all)| entries::write(cluster, group, all)).collect();
+            missing.filter_map(|((cluster, group), all)| entries::write(cluster, group, all, cx)).collect();
         let next = match taking.blocked_by.and_then(|cluster| cx.on_cluster(cluster)) {
             Some(on) => Next::Refuse(
                 answer,

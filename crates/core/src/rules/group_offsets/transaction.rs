@@ -68,7 +68,7 @@ pub(crate) fn committed(
 ) -> Next {
     let pending = pending.into_iter().filter(|pending| pending.generation == one_log.generation());
     let mut commits: Vec<Commit> = pending.map(|pending| Commit::after(pending, one_log, cx)).collect();
-    let calls = commits.iter_mut().flat_map(Commit::write_others);
+    let calls = commits.iter_mut().flat_map(|commit| commit.write_others(cx));
     let calls = calls.map(|call| Call { wait: Some(COMMITTED_WAIT), ..call }).collect();
     let then = Then::in_chain(move |mut answers, cx, now| {
         for commit in &mut commits {

@@ -91,7 +91,6 @@ fn member_error(answer: &Struct) -> Option<i16> {
 }
 
 fn is_about_member(code: i16) -> bool {
-    const ILLEGAL_GENERATION: i16 = 22;
     const GROUP_AUTHORIZATION_FAILED: i16 = 30;
     const FENCED_INSTANCE_ID: i16 = 82;
     matches!(
@@ -99,7 +98,7 @@ fn is_about_member(code: i16) -> bool {
         error::COORDINATOR_LOAD_IN_PROGRESS
             | error::COORDINATOR_NOT_AVAILABLE
             | error::NOT_COORDINATOR
-            | ILLEGAL_GENERATION
+            | error::ILLEGAL_GENERATION
             | error::UNKNOWN_MEMBER_ID
             | error::REBALANCE_IN_PROGRESS
             | GROUP_AUTHORIZATION_FAILED

@@ -28,7 +28,6 @@ use pointsman_wire::{
 use std::collections::BTreeSet;
 
 const INVALID_TXN_STATE: i16 = 48;
-const ILLEGAL_GENERATION: i16 = 22;
 const OPERATION_NOT_ATTEMPTED: i16 = 55;
 /// The last version of AddPartitionsToTxn that clients send, and of AddOffsetsToTxn before KIP-890.
 const ADDED_BY_CLIENTS: i16 = 3;
@@ -298,7 +297,7 @@ fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
         // Producers do not know the errors of KIP-848.
         return match as_committer(&request, committer) {
             Ok(body) => send_offsets(asked, chain, body),
-            Err(_) => refuse_offsets(ILLEGAL_GENERATION, &request),
+            Err(_) => refuse_offsets(error::ILLEGAL_GENERATION, &request),
         };
     }
     if !renewal::admits(asked, &request) {
@@ -309,7 +308,7 @@ fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
         return send_offsets(asked, chain, request);
     };
     if is_marked(request.i32("GenerationIdOrMemberEpoch")) {
-        return refuse_offsets(ILLEGAL_GENERATION, &request);
+        return refuse_offsets(error::ILLEGAL_GENERATION, &request);
     }
     if has_moved(asked, &request) {
         return refuse_offsets(error::UNKNOWN_MEMBER_ID, &request);

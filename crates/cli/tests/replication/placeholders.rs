@@ -1,0 +1,116 @@
+//! Groups are formed on the target of a planned switch before their members come.
+
+use super::{client::*, world::*};
+use pointsman_sandbox::ClusterSpec;
+use pointsman_testkit::etcd::etcd_or_skip;
+use pointsman_wire::Struct;
+use std::time::Duration;
+
+const GROUP: &str = "billing";
+
+fn delaying() -> World {
+    World::with(2, |spec| ClusterSpec { initial_rebalance_delay: Duration::from_secs(3), ..spec })
+}
+
+/// Two members join one group. Returns the one that has committed a record.
+fn run_group(world: &World, assignor: &str) -> Struct {
+    world.write_copied(ORDERS, "a b c");
+    world.direct[SECONDARY].members(GROUP);
+    let [member, _] = std::thread::scope(|scope| {
+        let join = |client: Client| scope.spawn(move || client.join_with(GROUP, assignor));
+        [world.connect(), world.connect()].map(join).map(|member| member.join().expect("it joins"))
+    });
+    world.client.commit_as(&member, ORDERS, 1);
+    member
+}
+
+#[track_caller]
+fn until_target_has(world: &World, state: &str, members: usize) {
+    until_eq(|| world.direct[SECONDARY].members(GROUP), &(state.to_owned(), members));
+}
+
+/// Orders a switch, and does something while its placeholder waits for the broker. Returns what the command has printed.
+fn while_forming(world: &World, meanwhile: impl FnOnce()) -> String {
+    let mut switch = world.program("switch --to secondary");
+    std::thread::scope(|scope| {
+        let switch = scope.spawn(|| switch.output().expect("the binary"));
+        until_target_has(world, "PreparingRebalance", 1);
+        meanwhile();
+        String::from_utf8_lossy(&switch.join().expect("it ends").stdout).into_owned()
+    })
+}
+
+fn moves_together(world: &World) {
+    let member = run_group(world, "range");
+
+    while_forming(world, || world.client.commit_as(&member, ORDERS, 2));
+
+    until_target_has(world, "Stable", 1);
+    world.until_active(SECONDARY);
+    let commit = || {
+        world.client.commit_as(&member, ORDERS, 3);
+        world.direct[SECONDARY].committed(GROUP, ORDERS)
+    };
+    until_eq(commit, &3);
+    let generations = std::thread::scope(|scope| {
+        let join = |client: Client| scope.spawn(move || client.join(GROUP).i32("GenerationId"));
+        let first = join(world.connect());
+        until_target_has(world, "PreparingRebalance", 2);
+        [first, join(world.connect())].map(|member| member.join().expect("it joins"))
+    });
+    assert_eq!(generations, [2, 2]);
+    until_target_has(world, "Stable", 2);
+}
+
+#[test]
+fn commits_reach_the_formed_group_and_nobody_gets_partitions_until_all_have_joined() {
+    moves_together(&delaying().start());
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn the_leader_forms_the_groups_of_other_instances() {
+    let Some(etcd) = etcd_or_skip("the_leader_forms_the_groups_of_other_instances") else { return };
+    let mut world = delaying();
+    (0..2).for_each(|_| super::fleet::join(&mut world, &etcd));
+
+    moves_together(&world);
+}
+
+#[test]
+fn while_transactions_end_commits_are_copied_and_resets_are_refused() {
+    let world = delaying().start();
+    let member = run_group(&world, "range");
+
+    let printed = while_forming(&world, || {
+        let open = world.client.begin(ORDERS, "d");
+        world.client.commit_as(&member, ORDERS, 2);
+        let reset = world.command("reset-offsets billing --topic orders --to earliest");
+        assert!(reset.as_ref().is_err_and(|why| why.contains("a switch is in progress")), "{reset:?}");
+        until_eq(|| world.direct[SECONDARY].committed(GROUP, ORDERS), &2);
+        until_target_has(&world, "Stable", 1);
+        open.commit();
+    });
+
+    assert!(printed.contains("primary → secondary"), "{printed}");
+}
+
+#[test]
+fn a_placeholder_leaves_if_nobody_follows_a_failover_that_overtakes_it() {
+    let world = delaying().start();
+    run_group(&world, "range");
+
+    while_forming(&world, || world.fail_over());
+
+    until_target_has(&world, "Empty", 0);
+}
+
+#[test]
+fn a_cooperative_group_gets_none() {
+    let world = delaying().start();
+    run_group(&world, "cooperative-sticky");
+
+    world.switch(SECONDARY);
+
+    assert_eq!(world.direct[SECONDARY].members(GROUP).1, 0);
+}

@@ -1,0 +1,49 @@
+//! The requests of a member of a classic group that reads nothing.
+
+use super::{Admin, groups::Group};
+use crate::kafka::CallError;
+use bytes::Bytes;
+use pointsman_core::{groups::members::Placeholder, limits::PLACEHOLDER_SESSION};
+use pointsman_wire::{ApiKey, Struct};
+
+/// Version 0 of a consumer's subscription, without topics and user data.
+const NO_TOPICS: Bytes = Bytes::from_static(&[0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff]);
+
+impl Admin<'_> {
+    /// Forms an empty group, so that the members of `like` can join it. `None`: another one has come meanwhile, and this one has left.
+    pub(crate) async fn join_alone(&mut self, like: &Group) -> Result<Option<Placeholder>, CallError> {
+        let protocol = Struct::new().with("Name", &*like.assignor).with("Metadata", NO_TOPICS);
+        let timeout = i32::try_from(PLACEHOLDER_SESSION.as_millis()).unwrap_or(i32::MAX);
+        let join = Struct::new()
+            .with("GroupId", &*like.id)
+            .with("ProtocolType", &*like.protocol_type)
+            .with("Protocols", vec![protocol])
+            .with("SessionTimeoutMs", timeout)
+            .with("RebalanceTimeoutMs", timeout);
+        // Later versions need a request for the id first.
+        let joined = self.call(ApiKey::JOIN_GROUP, 2..=3, join).await?;
+        let own =
+            Placeholder { member: joined.str("MemberId").into(), generation: joined.i32("GenerationId") };
+        if joined.structs("Members").count() != 1 {
+            return self.leave(&like.id, &own).await.map(|()| None);
+        }
+        // A heartbeat would get the same error.
+        self.send(ApiKey::SYNC_GROUP, 0..=3, request(&like.id, &own).with("GenerationId", own.generation))
+            .await?;
+        Ok(Some(own))
+    }
+
+    /// Returns the error code.
+    pub(crate) async fn heartbeat(&mut self, group: &str, own: &Placeholder) -> Result<i16, CallError> {
+        let request = request(group, own).with("GenerationId", own.generation);
+        Ok(self.send(ApiKey::HEARTBEAT, 0..=3, request).await?.i16("ErrorCode"))
+    }
+
+    pub(crate) async fn leave(&mut self, group: &str, own: &Placeholder) -> Result<(), CallError> {
+        self.call(ApiKey::LEAVE_GROUP, 0..=2, request(group, own)).await.map(drop)
+    }
+}
+
+fn request(group: &str, own: &Placeholder) -> Struct {
+    Struct::new().with("GroupId", group).with("MemberId", &*own.member)
+}

@@ -1,0 +1,60 @@
+//! The first step of a planned switch: [placeholders](crate::jobs::placeholders) form the chain's groups on its target.
+
+use super::super::reconciler::Reconciler;
+use crate::jobs::placeholders::Placeholders;
+use pointsman_core::{failover::Input, limits::PLACEHOLDER_PATIENCE};
+use std::sync::Arc;
+
+impl Reconciler {
+    /// The groups that a switch would form.
+    pub(in super::super) fn groups_to_form(&self, at: usize) -> Vec<Box<str>> {
+        let chain = &self.chains[at];
+        // MirrorMaker and synchronous copies need a standby that takes commits at every moment.
+        let is_possible =
+            chain.one_log.is_some() && !chain.is_replicated() && chain.synchronous_scope().is_none();
+        let active = chain.machine.active().filter(|_| is_possible);
+        active.map(|active| chain.handover.members.classic_groups(active)).unwrap_or_default()
+    }
+
+    /// Starts placeholders, steps the machine when they are in their groups, and ends those that are no longer needed.
+    pub(super) fn check_placeholders(&mut self, at: usize) {
+        let (now, follows, chain) = (self.around.clock.now(), self.follows(), &mut self.chains[at]);
+        let (machine, members) = (&chain.machine, &chain.handover.members);
+        members.set_forming(machine.parting().is_some() && (machine.is_forming() || members.is_forming()));
+        let Some(logs) = &mut chain.one_log else { return };
+        if let Some(forming) = logs.forming.as_mut().filter(|of| machine.active() != Some(&of.target)) {
+            forming.until = now + PLACEHOLDER_PATIENCE;
+        }
+        logs.forming.take_if(|of| machine.heading() != Some(&of.target) || of.until <= now);
+        let Some(to) = machine.parting().filter(|_| machine.is_forming() && !follows).cloned() else {
+            return;
+        };
+        let is_formed = match &logs.forming {
+            Some(forming) => forming.is_formed(),
+            None => self.start_placeholders(at, &to).is_none(),
+        };
+        if is_formed {
+            self.step(at, Input::GroupsFormed);
+        }
+    }
+
+    fn start_placeholders(&mut self, at: usize, to: &Arc<str>) -> Option<()> {
+        let chain = &self.chains[at];
+        // Another chain would not know in whose name to commit there.
+        if self.chains.iter().any(|other| other.id != chain.id && other.clusters.contains(to)) {
+            return None;
+        }
+        let find =
+            |name: &Arc<str>| Some(self.clusters.iter().find(|of| of.config.name == *name)?.shared.clone());
+        let placeholders = Placeholders {
+            source: find(chain.machine.active()?)?,
+            target: find(to)?,
+            dialer: self.around.dialer.clone(),
+            members: chain.handover.members.clone(),
+        };
+        let until = self.around.clock.now() + PLACEHOLDER_PATIENCE;
+        let forming = placeholders.start(self.groups_to_form(at), until, &self.around.tasks);
+        self.chains[at].one_log.as_mut()?.forming = Some(forming);
+        Some(())
+    }
+}

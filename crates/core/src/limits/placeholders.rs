@@ -1,0 +1,14 @@
+//! Limits of the placeholders that form groups on the target of a planned switch.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+/// The values of `group.initial.rebalance.delay.ms` for which groups are formed. The switch begins so much later.
+pub const FORM_DELAYS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(5);
+/// Longest wait of a switch for its placeholders.
+pub const FORM_WAIT: Duration = Duration::from_secs(6);
+/// Groups that are formed for one switch. Each takes a connection to both clusters.
+pub const PLACEHOLDERS: usize = 200;
+/// How long a placeholder waits for the first member after the switch: three heartbeats of 3 s, and `REJOIN_DELAY`.
+pub const PLACEHOLDER_PATIENCE: Duration = Duration::from_secs(10);
+/// The session timeout of a placeholder, which is the lowest that brokers allow by default. Its name is used for as long without a renewal.
+pub const PLACEHOLDER_SESSION: Duration = Duration::from_secs(6);
