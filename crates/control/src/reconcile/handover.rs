@@ -84,7 +84,7 @@ impl Handover {
         self.groups.share(journal.clone());
         self.members.share(journal.clone());
         self.commits.holders.share();
-        self.order_guard.share();
+        self.order_guard.share(journal.clone());
         journal
     }
 
@@ -112,6 +112,7 @@ impl Handover {
             | Fact::CommitsCopied(..)
             | Fact::Overdue(..)
             | Fact::Copied(..) => {}
+            Fact::Failed(_) | Fact::Superseded(_) => self.order_guard.learn(fact, now),
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) | Fact::Joining((_, group, _), _) => {
                 self.groups.mark_seen(group, None);

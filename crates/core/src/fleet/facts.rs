@@ -50,6 +50,10 @@ pub enum Fact {
     Placeholder(Arc<str>, Box<str>, Option<(String, i32)>),
     /// A member has left.
     Left(GroupMember),
+    /// A migration waits until this batch is resent.
+    Failed(SentBatch),
+    /// Its producer has gone on so far that no cluster would recognise it.
+    Superseded(SentBatch),
     /// The commit of this producer's transaction was in flight at a fence.
     InDoubt(i64),
     /// One log: a reader has left this offset behind, because its cluster is left out.
@@ -94,6 +98,8 @@ pub enum Deletion {
 pub type GroupPartition = (Box<str>, Box<str>, i32);
 /// Cluster, the generation in which it became active, and offset.
 pub type Commit = (Arc<str>, u64, i64);
+/// A producer id as its client knows it, topic and partition; then an epoch and a first sequence.
+pub type SentBatch = ((i64, Arc<str>, i32), (i16, i32));
 /// Cluster, group and member id.
 pub type GroupMember = (Arc<str>, Box<str>, Box<str>);
 
@@ -272,6 +278,8 @@ impl Fact {
             Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
             Self::Passed((_, name, _), _)
             | Self::Tail((_, name, _), ..)
+            | Self::Failed(((_, name, _), _))
+            | Self::Superseded(((_, name, _), _))
             | Self::GroupBlocked(name)
             | Self::Deleted(name, _) => FACT_BYTES + name.len(),
             Self::Reported(_, key, _) => FACT_BYTES + key_bytes(key),

@@ -230,7 +230,7 @@ fn the_order_guard_does_not_wait_for_a_batch_that_has_passed_another_instance() 
     {
         let (guard, topic) = (OrderGuard::default(), Arc::from("t"));
         if is_shared {
-            guard.share();
+            guard.share(Arc::default());
         }
         let batch = |sequence| Producer { id: 1, epoch: 0, sequence, is_transactional: false };
         let way = Way { session: 1, peer: Peer { since: 2, node: 1, chain: 0 } };
@@ -246,7 +246,7 @@ fn the_order_guard_does_not_wait_for_a_batch_that_has_passed_another_instance() 
 #[test]
 fn a_migrated_topic_keeps_its_slots_over_the_retries_of_a_later_switch() {
     let guard = OrderGuard::default();
-    guard.share();
+    guard.share(Arc::default());
     guard.keep_migrated_slots("t".into(), [Some(2)].into(), ms(0));
 
     guard.keep_slots(Arc::default(), ms(29_900));

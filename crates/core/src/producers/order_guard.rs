@@ -9,6 +9,7 @@
 //! The guard also tracks every batch for a while after a switch. Leaders may be moving then, and a batch for the new leader could overtake
 //! an earlier one that the former leader refuses.
 
+mod inquiries;
 mod kept_slots;
 
 pub(crate) use kept_slots::MigratedSlots;
@@ -67,7 +68,7 @@ impl Producer {
 /// The order guard of a chain.
 #[derive(Debug, Default)]
 pub struct OrderGuard {
-    /// The number of entries, plus one while every batch is tracked.
+    /// The number of entries and inquiries, plus one while every batch is tracked.
     closed: AtomicUsize,
     /// Generation of the switch that made the newest cluster active; 0 before the first.
     term: AtomicU64,
@@ -85,6 +86,7 @@ struct Table {
     watch: Option<Now>,
     /// Until then a client may resend a batch that a leader has written without enough replicas.
     unreplicated: Now,
+    inquiries: inquiries::Inquiries,
 }
 
 impl Default for Table {
@@ -95,7 +97,12 @@ impl Default for Table {
 
 impl Table {
     fn new(usage: Arc<Usage>) -> Self {
-        Self { entries: table::Table::new(usage), watch: None, unreplicated: Now::ZERO }
+        Self {
+            entries: table::Table::new(usage),
+            watch: None,
+            unreplicated: Now::ZERO,
+            inquiries: inquiries::Inquiries::default(),
+        }
     }
 
     /// The entry of a key; a new one if there is none.
@@ -109,11 +116,12 @@ impl Table {
 
     /// How much there is to look at.
     fn len(&self) -> usize {
-        self.entries.len() + usize::from(self.watch.is_some())
+        self.entries.len() + self.inquiries.len() + usize::from(self.watch.is_some())
     }
 
     fn purge(&mut self, now: Now) {
         self.watch = self.watch.filter(|until| now < *until);
+        self.inquiries.purge(now);
         self.entries.at(now);
     }
 }
@@ -318,6 +326,8 @@ impl OrderGuard {
         let key = (producer.id, topic.clone(), partition);
         if error == NOT_ENOUGH_REPLICAS_AFTER_APPEND {
             table.unreplicated = now + DEADLINE;
+        } else if error == 0 {
+            table.answer_inquiry(&key, producer);
         }
         let Some(entry) = table.entries.peek_mut(&key).filter(|e| e.epoch == producer.epoch) else { return };
         // After a permanent error the client chooses its next sequence.

@@ -140,7 +140,7 @@ fn a_batch_passes_without_idempotence_or_a_response_that_can_name_the_slot() {
 #[test]
 fn nothing_is_redirected_on_one_port_for_all_slots_or_in_a_fleet() {
     let (one_port, fleet) = (Rig::with(cluster("primary", Some(primary_topics())), None), Rig::new());
-    fleet.view.home().order_guard.share();
+    fleet.view.home().order_guard.share(std::sync::Arc::default());
     for rig in [one_port, fleet] {
         let mut rig = switched(rig, JAVA);
         assert_eq!(codes(&mut rig, 10, &batch(MOVED, 0)), [0]);

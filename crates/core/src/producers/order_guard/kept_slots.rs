@@ -6,7 +6,7 @@
 //! A leader election within a cluster still moves a partition, and the retry may pass another instance. This guard must then not wait for it.
 
 use super::{DEADLINE, Entry, OrderGuard, WATCH, Way, precedes};
-use crate::{Now, cluster::topology::Topology};
+use crate::{Now, cluster::topology::Topology, fleet::facts::Journal};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -29,7 +29,8 @@ pub(super) struct KeptSlots {
 
 impl OrderGuard {
     /// Other instances serve the same producers.
-    pub fn share(&self) {
+    pub fn share(&self, journal: Arc<Journal>) {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner).inquiries.journal = Some(journal);
         self.fleet.get_or_init(Mutex::default);
     }
 
