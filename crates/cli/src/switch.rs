@@ -8,14 +8,16 @@ use crate::{
     error::Error,
     http::Server,
 };
-use pointsman_core::limits::{CONSUMER_DRAIN_MAX, TRANSACTION_WAIT_MAX};
+use pointsman_core::limits::{CONSUMER_DRAIN_MAX, FORM_WAIT, TRANSACTION_WAIT_MAX};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-/// A switch takes milliseconds; one whose connections do not follow, a quarter of a second; one that waits for a copy, up to 20 s. Open
-/// transactions may end before, and consumers may stay for longer.
-const DONE: Duration =
-    TRANSACTION_WAIT_MAX.saturating_add(CONSUMER_DRAIN_MAX).saturating_add(Duration::from_secs(10));
+/// A switch takes milliseconds; one whose connections do not follow, a quarter of a second; one that waits for a copy, up to 20 s. Groups
+/// may be formed and transactions may end before, and consumers may stay for longer.
+const DONE: Duration = FORM_WAIT
+    .saturating_add(TRANSACTION_WAIT_MAX)
+    .saturating_add(CONSUMER_DRAIN_MAX)
+    .saturating_add(Duration::from_secs(10));
 const AGAIN: Duration = Duration::from_millis(20);
 
 /// Switches, or gives the decision back.

@@ -15,7 +15,6 @@ fn delaying() -> World {
 /// Two members join one group. Returns the one that has committed a record.
 fn run_group(world: &World, assignor: &str) -> Struct {
     world.write_copied(ORDERS, "a b c");
-    world.direct[SECONDARY].members(GROUP);
     let [member, _] = std::thread::scope(|scope| {
         let join = |client: Client| scope.spawn(move || client.join_with(GROUP, assignor));
         [world.connect(), world.connect()].map(join).map(|member| member.join().expect("it joins"))
@@ -42,11 +41,13 @@ fn while_forming(world: &World, meanwhile: impl FnOnce()) -> String {
 
 fn moves_together(world: &World) {
     let member = run_group(world, "range");
+    world.instances[0]
+        .until(|status| status["virtual_clusters"][0]["groups_seen"] == 1)
+        .expect("the leader knows it");
 
-    while_forming(world, || world.client.commit_as(&member, ORDERS, 2));
+    world.switch(SECONDARY);
 
     until_target_has(world, "Stable", 1);
-    world.until_active(SECONDARY);
     let commit = || {
         world.client.commit_as(&member, ORDERS, 3);
         world.direct[SECONDARY].committed(GROUP, ORDERS)
@@ -81,9 +82,9 @@ fn the_leader_forms_the_groups_of_other_instances() {
 fn while_transactions_end_commits_are_copied_and_resets_are_refused() {
     let world = delaying().start();
     let member = run_group(&world, "range");
+    let open = world.client.begin(ORDERS, "d");
 
     let printed = while_forming(&world, || {
-        let open = world.client.begin(ORDERS, "d");
         world.client.commit_as(&member, ORDERS, 2);
         let reset = world.command("reset-offsets billing --topic orders --to earliest");
         assert!(reset.as_ref().is_err_and(|why| why.contains("a switch is in progress")), "{reset:?}");
@@ -93,6 +94,19 @@ fn while_transactions_end_commits_are_copied_and_resets_are_refused() {
     });
 
     assert!(printed.contains("primary → secondary"), "{printed}");
+}
+
+#[test]
+fn a_commit_that_goes_back_succeeds_only_when_the_target_has_it() {
+    let world = delaying().start();
+    let member = run_group(&world, "range");
+    world.client.commit_as(&member, ORDERS, 3);
+    until_eq(|| world.direct[SECONDARY].committed(GROUP, ORDERS), &3);
+
+    while_forming(&world, || {
+        world.client.commit_as(&member, ORDERS, 0);
+        assert_eq!(world.direct[SECONDARY].committed(GROUP, ORDERS), 0);
+    });
 }
 
 #[test]

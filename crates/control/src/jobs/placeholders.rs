@@ -1,7 +1,7 @@
 //! Placeholders: before a planned switch they form the groups on its target (`docs/decisions/0044-placeholders.md`).
 //!
 //! A broker delays the first rebalance of an empty group. A member without topics takes that delay, while the real ones still read. It never
-//! joins again, so their rebalance waits until it leaves. After any error the group just has its usual delay.
+//! joins again, so their rebalance waits until it leaves.
 
 use crate::{
     kafka::{
@@ -15,7 +15,9 @@ use pointsman_core::{
     cluster::Cluster,
     groups::members::{Members, Placeholder},
     limits::{FORM_DELAYS, FORM_WAIT, PLACEHOLDER_SESSION, PLACEHOLDERS},
-    support::error::REBALANCE_IN_PROGRESS,
+    support::error::{
+        COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, REBALANCE_IN_PROGRESS,
+    },
 };
 use pointsman_socket::Dialer;
 use std::{
@@ -29,7 +31,7 @@ use tokio::{
 
 const DELAY_KEY: &str = "group.initial.rebalance.delay.ms";
 /// Deadline of a step that no broker delays.
-const STEP: Duration = Duration::from_secs(1);
+const STEP: Duration = Duration::from_secs(3);
 /// No placeholder stays longer, whatever its broker does.
 const LIFE: Duration = Duration::from_secs(120);
 const HEARTBEAT: Duration = Duration::from_millis(100);
@@ -78,15 +80,13 @@ impl Placeholders {
         let needed = Arc::downgrade(&owned);
         let forming = Forming { target, until, joining: Arc::downgrade(&joining), _needed: owned };
         tasks.spawn(Box::pin(async move {
-            match timeout(STEP, self.delay()).await.ok().flatten() {
-                Some(delay) if FORM_DELAYS.contains(&delay) => {
+            let delay = timeout(STEP, self.delay()).await;
+            match delay.unwrap_or_else(|_| Err(CallError::Unanswered("no answer in time".into()))) {
+                Ok(delay) if FORM_DELAYS.contains(&delay) => {
                     self.run(groups, Task { joining: Some(joining), needed, delay }).await;
                 }
-                Some(_) => {}
-                None => tracing::info!(
-                    cluster = &*self.target.name,
-                    "groups are not formed before the switch, because no broker has shown {DELAY_KEY}; that needs DescribeConfigs on the cluster"
-                ),
+                Ok(_) => {}
+                Err(why) => tracing::info!(cluster = &*self.target.name, "no groups are formed: {why}"),
             }
         }));
         forming
@@ -110,16 +110,20 @@ impl Placeholders {
         all.join_all().await;
     }
 
-    async fn delay(&self) -> Option<Duration> {
-        let (node, mut broker) = self.open(&self.target, None).await.ok()?;
-        let millis = Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await.ok()??;
-        millis.parse().ok().map(Duration::from_millis)
+    async fn delay(&self) -> Result<Duration, CallError> {
+        let (node, mut broker) = self.open(&self.target, None).await?;
+        let millis = Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await?;
+        let hidden = || format!("{DELAY_KEY} is not shown; that needs DescribeConfigs on the cluster");
+        millis
+            .and_then(|text| text.parse().ok())
+            .map(Duration::from_millis)
+            .ok_or_else(|| CallError::Unanswered(hidden()))
     }
 
     async fn form(&self, group: &str, mut task: Task) -> Result<(), CallError> {
         let (mut source, mut target) =
             tokio::try_join!(self.coordinator(&self.source, group), self.coordinator(&self.target, group))?;
-        let (moving, found) = tokio::try_join!(source.describe(), target.describe())?;
+        let (mut moving, found) = tokio::try_join!(source.describe(), target.describe())?;
         let is_eager = moving.protocol_type == "consumer" && !COOPERATIVE.contains(&&*moving.assignor);
         if !is_eager
             || moving.state != "Stable"
@@ -131,7 +135,12 @@ impl Placeholders {
         let Some(own) = target.admin().join_alone(&moving).await? else { return Ok(()) };
         self.members.set_placeholder(&self.target.name, group, Some(own.clone()));
         drop(task.joining.take());
-        self.stay((source, &mut target), moving, &own, &task).await?;
+        // If it just expired, members that have joined by then would get partitions without any delay.
+        let mut source = Some(source);
+        while self.stay((&mut source, &mut target), &mut moving, &own, &task).await.is_err() {
+            sleep(HEARTBEAT).await;
+            target = self.coordinator(&self.target, group).await?;
+        }
         let left = target.admin().leave(group, &own).await;
         self.members.set_placeholder(&self.target.name, group, None);
         left
@@ -140,22 +149,22 @@ impl Placeholders {
     /// Returns when all members have followed, or none will. Each gives up its partitions before it joins, and gets none while this waits.
     async fn stay(
         &self,
-        (source, target): (Coordinator, &mut Coordinator),
-        mut moving: Group,
+        (source, target): (&mut Option<Coordinator>, &mut Coordinator),
+        moving: &mut Group,
         own: &Placeholder,
         task: &Task,
     ) -> Result<(), CallError> {
-        let (mut source, mut has_changed, mut renewed) = (Some(source), false, Instant::now());
+        let (mut has_changed, mut renewed) = (false, Instant::now());
         let (mut joined, mut last_join) = (0, Instant::now());
         loop {
             match target.admin().heartbeat(&moving.id, own).await? {
                 0 if has_changed || task.needed.strong_count() == 0 => return Ok(()),
-                0 => match describe_again(&mut source).await {
+                0 => match describe_again(source).await {
                     // Without its assignor a member could not join at all.
                     Some(now) if now.state != "Stable" || now.assignor != moving.assignor => {
-                        has_changed = true
+                        has_changed = true;
                     }
-                    Some(now) => moving = now,
+                    Some(now) => *moving = now,
                     None => {}
                 },
                 REBALANCE_IN_PROGRESS => {
@@ -164,13 +173,16 @@ impl Placeholders {
                         (joined, last_join) = (found.members.len(), Instant::now());
                     }
                     // A broker waits for a further member between one and two delays.
-                    let delays = match has_all(&found, &moving) {
+                    let delays = match has_all(&found, moving) {
                         true => u32::from(self.members.has_readers(&self.source.name, &moving.id)),
                         false => 2,
                     };
                     if last_join.elapsed() >= delays * task.delay {
                         return Ok(());
                     }
+                }
+                COORDINATOR_LOAD_IN_PROGRESS..=NOT_COORDINATOR => {
+                    return Err(CallError::Unanswered("the coordinator has moved".into()));
                 }
                 _ => return Ok(()),
             }
@@ -184,7 +196,15 @@ impl Placeholders {
 
     async fn coordinator(&self, cluster: &Cluster, group: &str) -> Result<Coordinator, CallError> {
         let (asked, mut broker) = self.open(cluster, None).await?;
-        let node = Admin::Broker(&mut broker).coordinator(group).await?;
+        let begun = Instant::now();
+        let node = loop {
+            match Admin::Broker(&mut broker).coordinator(group).await {
+                Err(CallError::Code { code: COORDINATOR_NOT_AVAILABLE, .. }) if begun.elapsed() < STEP => {
+                    sleep(HEARTBEAT).await
+                }
+                found => break found?,
+            }
+        };
         let broker = if node == asked { broker } else { self.open(cluster, Some(node)).await?.1 };
         Ok(Coordinator(broker, group.into()))
     }

@@ -5,7 +5,7 @@ use std::{ops::RangeInclusive, time::Duration};
 /// The values of `group.initial.rebalance.delay.ms` for which groups are formed. The switch begins so much later.
 pub const FORM_DELAYS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(5);
 /// Longest wait of a switch for its placeholders.
-pub const FORM_WAIT: Duration = Duration::from_secs(6);
+pub const FORM_WAIT: Duration = Duration::from_secs(8);
 /// Groups that are formed for one switch. Each takes a connection to both clusters.
 pub const PLACEHOLDERS: usize = 200;
 /// How long a placeholder waits for the first member after the switch: three heartbeats of 3 s, and `REJOIN_DELAY`.

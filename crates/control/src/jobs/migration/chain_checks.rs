@@ -58,7 +58,7 @@ pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
         )
         .of(topic));
     }
-    if chain.settling || logs.clusters.joining.is_some() {
+    if chain.settling || chain.members.is_forming() || logs.clusters.joining.is_some() {
         return Err(Stop::Failed("a chain is switching, or taking a cluster in".into()));
     }
     Ok(())

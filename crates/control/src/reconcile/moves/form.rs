@@ -40,12 +40,15 @@ impl Reconciler {
 
     fn start_placeholders(&mut self, at: usize, to: &Arc<str>) -> Option<()> {
         let chain = &self.chains[at];
-        // Another chain would not know in whose name to commit there.
-        if self.chains.iter().any(|other| other.id != chain.id && other.clusters.contains(to)) {
-            return None;
-        }
         let find =
             |name: &Arc<str>| Some(self.clusters.iter().find(|of| of.config.name == *name)?.shared.clone());
+        let id = |name: &Arc<str>| find(name)?.topology.load().cluster_id.clone();
+        let mut others =
+            self.chains.iter().filter(|other| other.id != chain.id).flat_map(|other| &other.clusters);
+        // Another chain would not know in whose name to commit there. Several names can lead to one cluster.
+        if others.any(|name| id(name) == id(to)) {
+            return None;
+        }
         let placeholders = Placeholders {
             source: find(chain.machine.active()?)?,
             target: find(to)?,

@@ -66,6 +66,8 @@ pub(super) struct Part {
     code: i16,
     /// It succeeds, and nothing is written.
     is_ignored: bool,
+    /// It goes back while a placeholder may be joining on a standby. The client retries until that standby has it too.
+    needs_all: bool,
     /// What is written on the member's cluster.
     pub(super) home: Struct,
     /// `None`: it is written on the active cluster alone.
@@ -124,6 +126,7 @@ impl Commit {
             metadata: offset.metadata,
             code: 0,
             is_ignored: false,
+            needs_all: false,
             home: Struct::new().with("CommittedOffset", offset.commit.home.offset),
             plan: Some(Plan { commit: offset.commit, reported: offset.reported, is_whole: true }),
         };
@@ -216,6 +219,9 @@ impl Commit {
                 match codes.get(&(&*part.name, part.index)) {
                     Some(0) => {}
                     Some(code) if !is_transient(*code) => part.code = *code,
+                    Some(&error::UNKNOWN_MEMBER_ID) if part.needs_all => {
+                        part.code = error::COORDINATOR_LOAD_IN_PROGRESS
+                    }
                     // The entry on the member's cluster says the same as this one would, and the next commit tries again.
                     _ => plan.is_whole = false,
                 }
@@ -327,6 +333,7 @@ impl Committer {
             metadata,
             code: if name.is_none() { error::UNKNOWN_TOPIC_ID } else { 0 },
             is_ignored: false,
+            needs_all: false,
             home: asked.clone(),
             plan: None,
         };
@@ -364,6 +371,7 @@ impl Committer {
         // The copier brings later commits to the standbys. A failover must not undo one that goes back.
         let goes_back = before.is_none_or(|before| at.number < before.number);
         let reaches_all = log.is_replicated() && (goes_back || self.bypasses_copier);
+        part.needs_all = goes_back && before.is_some() && cx.chain.members.is_forming();
         let entering = |of: Reported| Reported { member: Member { entered: None, ..of.member }, ..of };
         let planned = reported
             .map(|reported| if reaches_all { entering(reported) } else { reported })
