@@ -250,8 +250,11 @@ fn add_active(chain: &Value, each_slot_alone: bool, line: &mut Line) {
         line.add(" by command", Colour::Warn);
     }
     if let Some(cluster) = chain["switching_to"].as_str() {
-        let open = number(&chain["open_transactions"]);
-        line.add(format!(", switches to {cluster} after {open} open transactions"), Colour::Warn);
+        line.add(format!(", switches to {cluster}"), Colour::Warn);
+        if chain["open_transactions"] != 0 {
+            let open = number(&chain["open_transactions"]);
+            line.add(format!(" after {open} open transactions"), Colour::Warn);
+        }
     }
     if let Some(cluster) = chain["draining"]["cluster"].as_str() {
         line.add(format!(", consumers still on {cluster}"), Colour::Warn);
