@@ -4,7 +4,8 @@ use super::{
     explain::SUPPORTED,
     files::{FileFault, Reads, internal},
     formats::File,
-    trust::{Clients, Peer, Servers, Trust, provider},
+    provider::provider,
+    trust::{Clients, Peer, Servers, Trust},
     x509,
 };
 use pointsman_core::config::{ClientAuth, ClientTls, ListenerTls, Passwords, ServerNameRule};

@@ -1,6 +1,6 @@
 //! Detection of TLS on a port, for error messages.
 
-use super::{HandshakeError, connect, trust::provider};
+use super::{HandshakeError, connect, provider::provider};
 use rustls::{ClientConfig, RootCertStore, pki_types::ServerName};
 use std::{net::Ipv4Addr, sync::Arc};
 use tokio::net::TcpStream;

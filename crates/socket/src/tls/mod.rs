@@ -12,6 +12,7 @@ mod explain;
 mod files;
 mod formats;
 mod handshake;
+mod provider;
 mod session;
 mod stream;
 mod trust;

@@ -3,7 +3,10 @@
 //! A certificate is trusted if webpki finds a path to a CA, or if it is *pinned*: the trusted file has exactly these bytes.
 //! This module never validates a path itself.
 
-use super::x509::{self, Validity};
+use super::{
+    provider::provider,
+    x509::{self, Validity},
+};
 use rustls::{
     CertRevocationListError, CertificateError, DigitallySignedStruct, DistinguishedName, Error,
     RootCertStore, SignatureScheme,
@@ -11,7 +14,7 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor,
     },
-    crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms},
+    crypto::{self, WebPkiSupportedAlgorithms},
     pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime},
     server::{
         ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier,
@@ -59,10 +62,6 @@ pub(super) struct Clients {
     /// Java and Go send a certificate only if its issuer is among these.
     issuers: Vec<DistinguishedName>,
     is_required: bool,
-}
-
-pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(crypto::aws_lc_rs::default_provider())
 }
 
 impl Trust {

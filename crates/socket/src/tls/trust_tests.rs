@@ -5,8 +5,9 @@ use super::{
     configs::cert_file,
     connect,
     keys_tests::{assert_refused, client, fixture, handshake, listener, mutual},
+    provider::provider,
     tests::sockets,
-    trust::{Clients, Peer, Servers, Trust, provider},
+    trust::{Clients, Peer, Servers, Trust},
     unnamed,
 };
 use pointsman_core::config::Passwords;
