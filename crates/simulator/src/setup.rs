@@ -11,6 +11,8 @@ const SLOTS: [u16; 3] = [9092, 9093, 9094];
 pub(crate) const STATE_FILE: &str = "state.json";
 /// Idle time costs CPU time, so a short day divides its pauses and the clients' intervals by this.
 const SPEED_UP: u32 = 4;
+/// These seeds have one log, and brokers that delay the first rebalance of a group. The odd ones have a replication.
+const DELAYING: std::ops::Range<u64> = 800_000..TURNED_ON.start;
 /// Seeds from this one on have a replication.
 const REPLICATED: u64 = 1_000_000;
 /// These seeds begin with one log, and turn the replication on during the day.
@@ -51,6 +53,8 @@ pub(crate) struct Setup {
     pub(crate) strict_first_sequence: bool,
     /// Some records are large enough to be streamed.
     pub(crate) has_large_records: bool,
+    /// `group.initial.rebalance.delay.ms`.
+    pub(crate) rebalance_delay: Duration,
     pub(crate) latency: Duration,
     pub(crate) peers: Option<Peers>,
     /// The data planes serve without a permit, which the judges must notice.
@@ -81,6 +85,10 @@ impl Setup {
             Self::draw_synchronous(seed - SYNCHRONOUS, rng)
         } else if PEERS.contains(&seed) {
             Self::draw_peers(seed, rng)
+        } else if DELAYING.contains(&seed) {
+            let usual = Self::draw_without_peers(seed - DELAYING.start + seed % 2 * REPLICATED, rng);
+            let rebalance_delay = Duration::from_secs(if usual.is_long { 3 } else { 1 });
+            Self { is_one_log: true, rebalance_delay, ..usual }
         } else {
             Self::draw_without_peers(seed, rng)
         }
@@ -157,6 +165,7 @@ impl Setup {
             strict_first_sequence: rng.chance(50),
             has_large_records: rng.chance(costly_percent),
             latency: Duration::from_micros([200, 2_000, 10_000][rng.below(3)]),
+            rebalance_delay: Duration::ZERO,
             peers: None,
             synchronous: None,
             ignores_permit: false,

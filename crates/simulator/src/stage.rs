@@ -53,6 +53,7 @@ impl Stage {
             let spec = ClusterSpec {
                 ports,
                 strict_first_sequence,
+                initial_rebalance_delay: setup.rebalance_delay,
                 tick: if setup.is_lean() { TICK * 4 } else { TICK },
                 ..ClusterSpec::new(name, setup.brokers.into())
             };
@@ -121,6 +122,7 @@ impl Stage {
         self.machine.kill(name);
         let spec = ClusterSpec {
             ports: self.setup.ports(name),
+            initial_rebalance_delay: self.setup.rebalance_delay,
             tick: TICK,
             ..ClusterSpec::new(name, self.setup.brokers.into())
         };

@@ -22,6 +22,11 @@ fn the_first_seeds_with_replication_have_no_violation() {
 }
 
 #[test]
+fn the_first_seeds_with_placeholders_have_no_violation() {
+    assert!(simulate(&["--seeds", "800000..800020"]).starts_with("0 of "));
+}
+
+#[test]
 fn the_first_seeds_with_shared_clusters_have_no_violation() {
     assert!(simulate(&["--seeds", "2000000..2000040"]).starts_with("0 of "));
 }
