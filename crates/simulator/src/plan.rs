@@ -79,6 +79,13 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
         return Vec::new();
     }
     let mut steps = draw_steps(setup, rng);
+    if setup.has_standbys() && !setup.rebalance_delay.is_zero() {
+        // Only a stable group gets a placeholder. The fault strikes while that joins, or while members follow it.
+        let delay = setup.rebalance_delay;
+        let fault = rng.chance(60).then(|| (delay / 2 + rng.ms(0, 2_000), draw_fault(setup, rng)));
+        let switch = Step { event: Event::Switch { chain: 0 }, fault, pause: rng.ms(0, 2_000) };
+        steps.splice(..0, [Step { event: Event::Quiet, fault: None, pause: 3 * delay }, switch]);
+    }
     if setup.peers.is_some() {
         for at in [steps.len(), 0] {
             let event = Event::Partition { chain: rng.below(setup.chains.len()) };

@@ -200,7 +200,7 @@ impl Placeholders {
         let node = loop {
             match Admin::Broker(&mut broker).coordinator(group).await {
                 Err(CallError::Code { code: COORDINATOR_NOT_AVAILABLE, .. }) if begun.elapsed() < STEP => {
-                    sleep(HEARTBEAT).await
+                    sleep(HEARTBEAT).await;
                 }
                 found => break found?,
             }

@@ -220,7 +220,7 @@ impl Commit {
                     Some(0) => {}
                     Some(code) if !is_transient(*code) => part.code = *code,
                     Some(&error::UNKNOWN_MEMBER_ID) if part.needs_all => {
-                        part.code = error::COORDINATOR_LOAD_IN_PROGRESS
+                        part.code = error::COORDINATOR_LOAD_IN_PROGRESS;
                     }
                     // The entry on the member's cluster says the same as this one would, and the next commit tries again.
                     _ => plan.is_whole = false,
