@@ -11,7 +11,12 @@ use pointsman_core::{
 };
 use std::{pin::pin, sync::mpsc, time::Duration};
 use support::{Brokers, Control, DEADLINE, config, ms, stored};
-use tokio::{runtime, sync::oneshot, task::spawn_blocking, time::timeout};
+use tokio::{
+    runtime,
+    sync::oneshot,
+    task::spawn_blocking,
+    time::{interval, timeout},
+};
 
 /// No group needs so long.
 const LONG: Duration = Duration::from_secs(600);
@@ -233,8 +238,22 @@ fn neither_a_slow_status_nor_a_slow_scan_of_groups_delays_a_failover() {
         let (groups, handle) = (control.main().home().groups.clone(), control.plane.handle());
         groups.member_lives("g", "member");
         switch(&control, "secondary").await;
-        control.until("a drain", |s| draining(s) == Some(("primary", true))).await;
-        let occupied = occupy_blocking_thread().await;
+        let occupying = async {
+            control.until("a drain", |s| draining(s) == Some(("primary", true))).await;
+            occupy_blocking_thread().await
+        };
+        // That thread also writes the state, which on a busy disk can outlast a silent member.
+        let heartbeats = async {
+            let mut beats = interval(ms(100));
+            loop {
+                beats.tick().await;
+                groups.member_lives("g", "member");
+            }
+        };
+        let occupied = tokio::select! {
+            occupied = occupying => occupied,
+            never = heartbeats => never,
+        };
         groups.member_gone("g", "member");
         let mut status = pin!(handle.status());
         assert!(timeout(ms(250), &mut status).await.is_err(), "the deciding task built the status");
