@@ -106,6 +106,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
 
 /// Reads the configuration first: it says how to log.
 fn run_proxy(file: &Path, takeover: bool) -> ExitCode {
+    pointsman_net::limit_heaps();
     let loaded = load_shown(file);
     let log = log::start("info", loaded.as_ref().map_or(LogFormat::Text, |(config, _)| config.log.format));
     log.take_panics();

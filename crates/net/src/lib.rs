@@ -29,3 +29,4 @@ mod wake_list;
 mod workers;
 
 pub use listener::{BindError, DataPlane, VirtualListener};
+pub use memory::limit_heaps;

@@ -24,20 +24,23 @@ pub(crate) fn trim_heap() {
     }
 }
 
-/// Makes glibc reuse the buffers of merged Fetch responses. By default it returns them to the kernel, and each page of the next one faults.
-/// With other C libraries it does nothing.
-pub(crate) fn keep_large_buffers() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    {
-        use pointsman_core::limits::{FREE_HEAP, SPLIT_FETCH};
-        use std::ffi::c_int;
-        const M_TRIM_THRESHOLD: c_int = -1;
-        const M_MMAP_THRESHOLD: c_int = -3;
-        // SAFETY: this is the signature in <malloc.h>. The function takes the allocator's lock, and ignores values that it cannot use.
-        unsafe extern "C" {
-            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
-        }
-        mallopt(M_MMAP_THRESHOLD, SPLIT_FETCH);
-        mallopt(M_TRIM_THRESHOLD, FREE_HEAP);
-    }
+/// The parameters of glibc's allocator that are changed, as in `<malloc.h>`.
+#[derive(Clone, Copy)]
+pub(crate) enum Malloc {
+    TrimThreshold = -1,
+    MmapThreshold = -3,
+    ArenaMax = -8,
 }
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub(crate) fn set_malloc(parameter: Malloc, value: i32) {
+    use std::ffi::c_int;
+    // SAFETY: this is the signature in <malloc.h>. The function takes the allocator's lock, and ignores values that it cannot use.
+    unsafe extern "C" {
+        safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+    }
+    mallopt(parameter as c_int, value);
+}
+
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub(crate) fn set_malloc(_: Malloc, _: i32) {}
