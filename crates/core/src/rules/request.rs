@@ -4,7 +4,7 @@
 //! routing needs: partitions, groups, transactional ids, and the identity of each produced batch. Producer ids are patched too, in
 //! batches together with the checksum. Records are never read.
 
-mod produce;
+pub(crate) mod produce;
 mod producers;
 mod size;
 

@@ -16,7 +16,7 @@ const TOPIC_IDS: i16 = 13;
 const LONGEST: usize = 255;
 
 /// A field that the scanner looks at.
-enum Part {
+pub(crate) enum Part {
     Acks { at: usize },
     TopicId,
     TopicName,
@@ -28,8 +28,7 @@ impl Scanner<'_> {
     /// Translates the body of a Produce request. Returns false if it has done nothing.
     pub(super) fn produce(&mut self, version: i16, body: &mut [u8]) -> bool {
         // So short a body cannot name too many things.
-        let is_known = VERSIONS.contains(&version) && body.len() <= limits::REQUEST_ENTRIES;
-        if !is_known || parts(version, body, |_, _| {}).is_none() {
+        if body.len() > limits::REQUEST_ENTRIES || !visit(version, body, |_, _| {}) {
             return false;
         }
         // No length changes, so this reads as far as the first time.
@@ -42,6 +41,12 @@ impl Scanner<'_> {
         });
         true
     }
+}
+
+/// Visits the parts of a Produce request. Returns false if it has another form; some may have been visited by then.
+#[inline]
+pub(crate) fn visit(version: i16, body: &mut [u8], visit: impl FnMut(Part, &mut [u8])) -> bool {
+    VERSIONS.contains(&version) && parts(version, body, visit).is_some()
 }
 
 /// Visits the parts in their order. `None`: the body has another form.

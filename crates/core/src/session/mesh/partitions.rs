@@ -5,7 +5,10 @@ use crate::{
     Now,
     rules::{
         Partitions, View,
-        request::{self, PartitionRef, Scan, TopicRef},
+        request::{
+            self, PartitionRef, Scan, TopicRef,
+            produce::{self, Part},
+        },
     },
     session::{
         Close, ExchangeId, Output, Session, output::bad_request, pipeline::exchange::Exchange, split::Split,
@@ -52,12 +55,12 @@ impl Session {
         &mut self,
         id: ExchangeId,
         shape: &'static Partitions,
-        frame: BytesMut,
+        mut frame: BytesMut,
         at: usize,
         now: Now,
         out: &mut Output,
     ) {
-        let owner = match self.owner(id, shape, &frame[at..]) {
+        let owner = match self.owner(id, shape, &mut frame[at..]) {
             Ok(owner) => owner,
             Err(error) => return bad_request(error.to_string(), out),
         };
@@ -91,17 +94,28 @@ impl Session {
     }
 
     /// Whose a request is. Takes no memory: nearly all requests have one owner.
-    fn owner(&mut self, id: ExchangeId, shape: &Partitions, body: &[u8]) -> Result<Owner, DecodeError> {
+    fn owner(&mut self, id: ExchangeId, shape: &Partitions, body: &mut [u8]) -> Result<Owner, DecodeError> {
         let Self { virtual_cluster, pipeline, .. } = self;
         let Some(exchange) = pipeline.get_mut(id) else { return Ok(Owner::Nobody) };
         let (key, version, ids) = (exchange.rule.key, exchange.version, shape.ids);
         let (scan, mut owner) = (&mut exchange.scan, Owner::Nobody);
+        let by_name = |name: &str| virtual_cluster.plain_chain_of(name, key);
+        let by_id = |topic| by_name(&virtual_cluster.topic_ids.name(topic)?);
+        let note = |part, bytes: &mut [u8]| match part {
+            Part::Acks { .. } => scan.no_response = bytes == [0, 0],
+            Part::TopicName => owner = owner.and(str::from_utf8(bytes).ok().and_then(by_name)),
+            Part::TopicId => owner = set_id(bytes).map_or(owner, |topic| owner.and(by_id(topic))),
+            Part::Index | Part::Records => {}
+        };
+        // A topic that the general walk meets a second time changes nothing.
+        if key == ApiKey::PRODUCE && produce::visit(version, body, note) {
+            return Ok(owner);
+        }
         walk(key.request(version)?, version, body, |event, bytes| {
             if let Some(name) = text(event, bytes, ids.name) {
-                owner = owner.and(virtual_cluster.plain_chain_of(name, key));
+                owner = owner.and(by_name(name));
             } else if let Some(topic) = topic_id(event, bytes, ids.topic_id) {
-                let name = virtual_cluster.topic_ids.name(topic);
-                owner = owner.and(name.and_then(|name| virtual_cluster.plain_chain_of(&name, key)));
+                owner = owner.and(by_id(topic));
             }
             let number = || bytes.try_into().map_or(0, i32::from_be_bytes);
             match (key, event.field.id) {
@@ -188,7 +202,12 @@ pub(super) fn text<'a>(event: &Event, bytes: &'a [u8], field: u16) -> Option<&'a
 
 pub(super) fn topic_id(event: &Event, bytes: &[u8], field: u16) -> Option<Uuid> {
     let is_id = event.field.id == field && matches!(event.kind, Kind::Scalar);
-    Uuid::from_slice(bytes).ok().filter(|id| is_id && !id.is_nil())
+    set_id(bytes).filter(|_| is_id)
+}
+
+/// An id that is not nil.
+fn set_id(bytes: &[u8]) -> Option<Uuid> {
+    Uuid::from_slice(bytes).ok().filter(|id| !id.is_nil())
 }
 
 /// Notes the topics, partitions and batches of a request, as the client knows them.
