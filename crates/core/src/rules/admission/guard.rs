@@ -10,7 +10,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The longest name of a topic. What is longer names nothing, and is cut in the log.
-const LONGEST_NAME: usize = 249;
+pub(crate) const LONGEST_NAME: usize = 249;
 
 /// A client with its rights, and the names of topics. Cheap to clone.
 #[derive(Debug, Clone)]

@@ -28,6 +28,7 @@ mod transactions;
 pub(crate) mod zones;
 
 pub use guard::Guard;
+pub(crate) use guard::LONGEST_NAME;
 pub(crate) use heartbeats::topics_of as streams_topics;
 pub use partitions::judge_partitions;
 pub use ruling::{Amendment, Ruling};

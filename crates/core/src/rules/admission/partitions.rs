@@ -26,6 +26,12 @@ impl Scan {
         let partition = self.partitions.get(first).filter(|_| first > 0);
         &self.topics[partition.map_or(0, |partition| partition.topic)..]
     }
+
+    /// The right on all its topics with which [`judge_partitions`] refuses nothing; `None`: it needs others too.
+    pub(crate) fn sufficient_right(&self, key: ApiKey) -> Option<Operation> {
+        let Some(Check::Topics(operation)) = check(key.0) else { return None };
+        self.partitions.iter().all(|partition| !partition.transactional).then_some(operation)
+    }
 }
 
 /// Marks the partitions from number `first` on that the client has no right to. Returns whether there are any. `body`: the request's; that of a

@@ -9,19 +9,19 @@
 
 use crate::{
     access::{
-        acl::{ANONYMOUS, AclsCell, Denial, Rights, USER},
+        acl::{ANONYMOUS, AclsCell, Denial, Operation, Resource, Rights, USER},
         reserved,
     },
     observe::metrics::CloseReason,
     rules::{
         Side,
-        admission::{self, Amendment, Guard, Ruling, screen},
+        admission::{self, Amendment, Guard, LONGEST_NAME, Ruling, screen},
         request::{self, TopicRef},
     },
     session::{
         Close, Output, Session,
         complete::body_at,
-        pipeline::exchange::{Exchange, State},
+        pipeline::exchange::{Exchange, ExchangeId, State},
         stages::{Form, Request, Stop, Verdict, Whole},
     },
     snapshot::VirtualCluster,
@@ -34,11 +34,30 @@ use pointsman_wire::{
 };
 use std::{mem::take, sync::Arc};
 
+/// Rights on topics that a connection remembers. More would slow down the search for all others.
+const KEPT: usize = 8;
+
 /// What a client may do, and the revision of the rules that say so.
 #[derive(Debug)]
 pub(crate) struct Granted {
     revision: u64,
     rights: Arc<Rights>,
+    /// The first rights on topics that it has used. A client names the same few again and again.
+    used: Vec<(Operation, Arc<str>)>,
+}
+
+impl Granted {
+    fn allows(&mut self, operation: Operation, topic: &TopicRef) -> bool {
+        let Some(name) = &topic.name else { return false };
+        if self.used.iter().any(|(used, on)| *used == operation && on == name) {
+            return true;
+        }
+        let allows = self.rights.allows(operation, Resource::Topic, name);
+        if allows && self.used.len() < KEPT && name.len() <= LONGEST_NAME {
+            self.used.push((operation, name.clone()));
+        }
+        allows
+    }
 }
 
 impl Session {
@@ -153,6 +172,9 @@ impl Session {
         let (id, first) = (request.id, request.form.first());
         let judged = self.exchange_of(id).filter(|exchange| self.judges(exchange.scan.topics_from(first)));
         let Some(side) = judged.map(|exchange| exchange.side) else { return Ok(()) };
+        if first == 0 && self.has_all_rights(id) == Some(true) {
+            return Ok(());
+        }
         let mut guard = self.guard(side);
         let Some(exchange) = self.exchange(id) else { return Ok(()) };
         let (api, scan) = (exchange.api(), &mut exchange.scan);
@@ -160,6 +182,14 @@ impl Session {
         let silent = scan.no_response;
         self.note_denials(&mut guard);
         if refused && silent { Err(Stop::Close(silent_refusal())) } else { Ok(()) }
+    }
+
+    /// The usual case needs no [`Guard`], which writes to counters that all threads share.
+    fn has_all_rights(&mut self, id: ExchangeId) -> Option<bool> {
+        let (revision, exchange) = (self.virtual_cluster.acls.as_ref()?.revision(), self.pipeline.get(id)?);
+        let granted = self.access.granted.as_mut().filter(|granted| granted.revision == revision)?;
+        let operation = exchange.scan.sufficient_right(exchange.rule.key)?;
+        Some(exchange.scan.topics.iter().all(|topic| granted.allows(operation, topic)))
     }
 
     fn guard(&mut self, side: Side) -> Guard {
@@ -180,7 +210,7 @@ impl Session {
             return granted.rights.clone();
         }
         let rights = acls.rights(&self.principal(), self.access.host());
-        let granted = Granted { revision, rights: rights.clone() };
+        let granted = Granted { revision, rights: rights.clone(), used: Vec::new() };
         if self.access.granted.replace(granted).is_some() {
             // Sessions hold partitions that were judged by the former rules: clients name them anew.
             self.reads.end_sessions();
