@@ -37,14 +37,21 @@ fn raw(register: u32, bytes: &[u8]) -> u32 {
 
 /// The product of two polynomials modulo [`POLYNOMIAL`].
 const fn multiply(a: u32, b: u32) -> u32 {
-    let (mut product, mut factor, mut bit) = (0, b, ONE);
-    while bit != 0 {
-        // Without a branch: the bits of a checksum cannot be guessed.
-        product ^= factor & 0u32.wrapping_sub((a & bit != 0) as u32);
-        factor = times_x(factor);
-        bit >>= 1;
+    // Of factors that have only every fourth bit, an integer product adds at most eight bits in one place. So no carry reaches the next.
+    const FOURTH: u64 = 0x1111_1111_1111_1111;
+    let (mut product, mut pair) = (0, 0);
+    while pair < 16 {
+        let (i, j) = (pair / 4, pair % 4);
+        product ^= ((a as u64 & FOURTH << i) * (b as u64 & FOURTH << j)) & FOURTH << ((i + j) % 4);
+        pair += 1;
     }
-    product
+    // With x⁰ at the top, the lowest four bytes have the powers from x³² on.
+    let (mut register, mut byte) = (product << 1, 0);
+    while byte < 4 {
+        register = register >> 8 ^ BYTES[(register & 0xff) as usize] as u64;
+        byte += 1;
+    }
+    (register & 0xffff_ffff) as u32
 }
 
 const fn times_x(a: u32) -> u32 {
