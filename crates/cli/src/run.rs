@@ -47,6 +47,7 @@ const SIGNALS: usize = 1_024;
 pub(crate) fn run(config: Config, file: &Path, shown: Shown, takeover: bool) -> Result<(), String> {
     #[cfg(feature = "broken")]
     switch_off();
+    pointsman_net::return_free_memory();
     let runtime = tokio::runtime::Runtime::new().map_err(|e| e.to_string())?;
     runtime.block_on(serve(config, file, shown, takeover))
 }

@@ -9,6 +9,7 @@ mod backlog;
 mod connection;
 mod dial;
 pub mod fence;
+mod heaps;
 mod hello;
 mod input;
 mod jobs;
@@ -28,5 +29,5 @@ mod upstream;
 mod wake_list;
 mod workers;
 
+pub use heaps::{limit_heaps, return_free_memory};
 pub use listener::{BindError, DataPlane, VirtualListener};
-pub use memory::limit_heaps;

@@ -1,34 +1,10 @@
-//! The settings of the allocator, and the check of `limits.memory`. That runs once for each new connection, and never for a frame.
+//! The check of `limits.memory`. It runs once for each new connection, and never for a frame.
 
-use crate::sys::{self, Malloc};
-use pointsman_core::{
-    Now,
-    config::MemoryLimit,
-    limits::{FREE_HEAP, MEMORY_TRIM_GAP, SPLIT_FETCH},
-    observe::metrics::PROCESS,
-};
+use crate::{heaps, sys};
+use pointsman_core::{Now, config::MemoryLimit, limits::MEMORY_TRIM_GAP, observe::metrics::PROCESS};
 use pointsman_socket::{cgroup_memory_limit, resident_memory};
-use std::{
-    env,
-    num::NonZero,
-    sync::{Mutex, PoisonError},
-    thread,
-};
+use std::sync::{Mutex, PoisonError};
 use tokio_util::task::TaskTracker;
-
-/// Heaps for the main thread, the log, logins, and three threads for blocking work.
-const FURTHER_HEAPS: usize = 6;
-
-/// Limits glibc to one heap for each lasting thread and a few more, unless the environment has a limit. Call it before threads start.
-///
-/// Otherwise each new peak in the number of blocking threads adds a heap, up to eight for each core, and each keeps its largest size.
-pub fn limit_heaps() {
-    if env::var_os("MALLOC_ARENA_MAX").is_none() {
-        // Each core has a thread for connections, and one of the control plane.
-        let heaps = 2 * thread::available_parallelism().map_or(1, NonZero::get) + FURTHER_HEAPS;
-        sys::set_malloc(Malloc::ArenaMax, heaps.try_into().unwrap_or(i32::MAX));
-    }
-}
 
 /// The memory limit that all listeners share.
 #[derive(Default)]
@@ -40,9 +16,7 @@ pub(crate) struct MemoryGuard {
 
 impl MemoryGuard {
     pub(crate) fn new(limit: MemoryLimit) -> Self {
-        // By default glibc returns the buffers of merged Fetch responses to the kernel, and each page of the next one faults.
-        sys::set_malloc(Malloc::MmapThreshold, SPLIT_FETCH);
-        sys::set_malloc(Malloc::TrimThreshold, FREE_HEAP);
+        heaps::keep_buffers();
         let limit = limit.bytes(cgroup_memory_limit());
         PROCESS.memory_limit.set(limit.unwrap_or(0));
         Self { limit, ..Self::default() }

@@ -22,7 +22,7 @@ pub(crate) const ACCEPTED: Accepted = Accepted { parameters: &["generation"], or
 
 /// The last [`TIMELINES`], oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Timelines(Mutex<Vec<Timeline>>);
+pub(crate) struct Timelines(Mutex<Vec<Arc<Timeline>>>);
 
 /// One page of time lines.
 #[derive(Serialize, JsonSchema)]
@@ -92,8 +92,8 @@ impl Timelines {
         let key = |line: &Timeline| (line.virtual_cluster.clone(), line.switch.generation, line.switch.at_ms);
         let mut all = self.all();
         match all.iter_mut().find(|old| key(old) == key(&new)) {
-            Some(old) => *old = new,
-            None => all.push(new),
+            Some(old) => *old = new.into(),
+            None => all.push(new.into()),
         }
         if all.len() > TIMELINES {
             all.remove(0);
@@ -102,19 +102,16 @@ impl Timelines {
 
     /// Newest first. Only a query for one generation gets samples.
     pub(crate) fn list(&self, query: &Query) -> Page {
-        let wanted = |line: &&Timeline| {
+        let wanted = |line: &&Arc<Timeline>| {
             passes(query.virtual_cluster.as_deref(), &line.virtual_cluster)
                 && query.generation.is_none_or(|generation| generation == line.switch.generation)
         };
-        let mut rows: Vec<(usize, Timeline)> =
-            self.all().iter().filter(wanted).cloned().enumerate().collect();
-        if query.generation.is_none() {
-            rows.iter_mut().for_each(|(_, line)| line.samples.clear());
-        }
-        Page {
-            total: rows.len(),
-            timelines: query.page(rows, |a, b| b.0.cmp(&a.0), |(_, line)| line.clone()),
-        }
+        let rows: Vec<_> = self.all().iter().filter(wanted).cloned().enumerate().collect();
+        let shown = |line: &Timeline| match query.generation {
+            Some(_) => line.clone(),
+            None => Timeline { samples: Vec::new(), ..line.clone() },
+        };
+        Page { total: rows.len(), timelines: query.page(rows, |a, b| b.0.cmp(&a.0), |(_, line)| shown(line)) }
     }
 
     /// Takes the time lines of earlier processes, if there is a file.
@@ -131,7 +128,7 @@ impl Timelines {
         text_file::replace(file, &serde_json::to_string(&all)?)
     }
 
-    fn all(&self) -> MutexGuard<'_, Vec<Timeline>> {
+    fn all(&self) -> MutexGuard<'_, Vec<Arc<Timeline>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
