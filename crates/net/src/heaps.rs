@@ -4,7 +4,7 @@ use crate::sys::{self, Malloc};
 use pointsman_core::limits::{FREE_HEAP, SPLIT_FETCH};
 use rustix::time::{ClockId, clock_gettime};
 use std::{
-    env,
+    env, fs,
     num::NonZero,
     thread,
     time::{Duration, Instant},
@@ -13,6 +13,8 @@ use std::{
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// With more CPU time between two samples the process is busy.
 const BUSY: Duration = Duration::from_millis(250);
+/// With more page faults it is busy too: it needs again what it has returned.
+const BUSY_FAULTS: u64 = 2_500;
 /// It returns memory when it has been quiet for so long.
 const QUIET: Duration = Duration::from_secs(10);
 /// A trim locks each heap in turn. The pause after it is at least so many times its length.
@@ -46,13 +48,19 @@ pub fn return_free_memory() {
     }
 }
 
+/// The minor ones, or 0 if the system does not show them.
+fn page_faults() -> u64 {
+    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    stat.rsplit(')').next().and_then(|fields| fields.split_whitespace().nth(7)?.parse().ok()).unwrap_or(0)
+}
+
 fn watch() {
     let used = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
     let mut due = Instant::now() + QUIET;
     loop {
-        let before = used(ClockId::ProcessCPUTime);
+        let (before, faults) = (used(ClockId::ProcessCPUTime), page_faults());
         thread::sleep(SAMPLE_INTERVAL);
-        if used(ClockId::ProcessCPUTime) > before + BUSY {
+        if used(ClockId::ProcessCPUTime) > before + BUSY || page_faults() > faults + BUSY_FAULTS {
             keep_buffers();
             due = due.max(Instant::now() + QUIET);
         } else if Instant::now() >= due {
@@ -63,5 +71,15 @@ fn watch() {
             let took = used(ClockId::ThreadCPUTime).saturating_sub(before);
             due = Instant::now() + QUIET.max(took * REST);
         }
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    #[test]
+    fn new_memory_counts_as_page_faults() {
+        let before = super::page_faults();
+        drop(std::hint::black_box(vec![1_u8; 64 << 20]));
+        assert!(super::page_faults() > before + 16, "even huge pages take more");
     }
 }
