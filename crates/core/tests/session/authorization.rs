@@ -155,6 +155,27 @@ fn topics_that_a_client_may_not_see_are_in_no_metadata() {
 
 /// A session holds partitions that were judged when it began.
 #[test]
+fn a_right_that_was_used_gives_no_other_and_ends_with_its_acl() {
+    let [orders, lines] = &["orders", "lines"].map(|topic| [(topic, &[0][..])]);
+    let mut rig = Rig::ruled(&ORDERS.replace("READ, ", ""));
+    for _ in 0..3 {
+        rig.ask(0, 9, &produce(orders, -1, None));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &good(&sent));
+        assert_eq!(errors(0, &rig.reply()), [code("orders", 0, 0)]);
+        rig.ask(1, 12, &fetch(orders));
+        assert_eq!(errors(1, &rig.reply()), [code("orders", 0, TOPIC_REFUSED)]);
+        rig.ask(0, 9, &produce(lines, -1, None));
+        assert_eq!(errors(0, &rig.reply()), [code("lines", 0, TOPIC_REFUSED)]);
+    }
+
+    rig.acls().store([].into());
+
+    rig.ask(0, 9, &produce(orders, -1, None));
+    assert_eq!(errors(0, &rig.reply()), [code("orders", 0, TOPIC_REFUSED)]);
+}
+
+#[test]
 fn acls_that_change_count_for_open_fetch_sessions() {
     let in_session = |places, epoch| fetch(places).with("SessionId", 77).with("SessionEpoch", epoch);
     let orders: &[(&str, &[i32])] = &[("orders", &[0])];
