@@ -54,6 +54,11 @@ impl Client {
         Self(Raw::new(address, None).into())
     }
 
+    pub(super) fn with_id(mut self, client_id: &'static str) -> Self {
+        self.0.get_mut().client_id = client_id;
+        self
+    }
+
     /// Writes one [`batch`], and returns its offset.
     pub(super) fn write(&self, to: Partition<'_>, words: &str) -> i64 {
         self.produce(to, batch(words, Stamp::NONE), None)

@@ -1,10 +1,16 @@
 //! Groups are formed on the target of a planned switch before their members come.
 
 use super::{client::*, world::*};
-use pointsman_sandbox::ClusterSpec;
+use pointsman_sandbox::{Action, ClusterSpec, Injected};
 use pointsman_testkit::etcd::etcd_or_skip;
-use pointsman_wire::Struct;
-use std::time::Duration;
+use pointsman_wire::{ApiKey, Struct};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 const GROUP: &str = "billing";
 
@@ -39,7 +45,23 @@ fn while_forming(world: &World, meanwhile: impl FnOnce()) -> String {
     })
 }
 
-fn moves_together(world: &World) {
+fn at_heartbeats(world: &World, times: usize, action: Action) {
+    world.clusters[SECONDARY].inject(Injected { api: ApiKey::HEARTBEAT.0, broker: None, times, action });
+}
+
+/// Counts the next heartbeats on the target. Only the placeholder sends any.
+fn count_heartbeats(world: &World, times: usize, count: Arc<AtomicUsize>) {
+    at_heartbeats(world, times, Action::Alter(Arc::new(move |_| _ = count.fetch_add(1, Ordering::Relaxed))));
+}
+
+fn until_it_has_stayed(world: &World) {
+    let count = Arc::<AtomicUsize>::default();
+    count_heartbeats(world, 3, count.clone());
+    until_eq(|| count.load(Ordering::Relaxed), &3);
+}
+
+/// Returns a member of a group that has its placeholder.
+fn switch(world: &World) -> Struct {
     let member = run_group(world, "range");
     world.instances[0]
         .until(|status| status["virtual_clusters"][0]["groups_seen"] == 1)
@@ -48,15 +70,25 @@ fn moves_together(world: &World) {
     world.switch(SECONDARY);
 
     until_target_has(world, "Stable", 1);
+    member
+}
+
+fn moves_together(world: &World) {
+    let member = switch(world);
     let commit = || {
         world.client.commit_as(&member, ORDERS, 3);
         world.direct[SECONDARY].committed(GROUP, ORDERS)
     };
     until_eq(commit, &3);
+    joins_together(world);
+}
+
+fn joins_together(world: &World) {
     let generations = std::thread::scope(|scope| {
         let join = |client: Client| scope.spawn(move || client.join(GROUP).i32("GenerationId"));
         let first = join(world.connect());
         until_target_has(world, "PreparingRebalance", 2);
+        until_it_has_stayed(world);
         [first, join(world.connect())].map(|member| member.join().expect("it joins"))
     });
     assert_eq!(generations, [2, 2]);
@@ -76,6 +108,52 @@ fn the_leader_forms_the_groups_of_other_instances() {
     (0..2).for_each(|_| super::fleet::join(&mut world, &etcd));
 
     moves_together(&world);
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn the_next_leader_takes_a_placeholder_over() {
+    let Some(etcd) = etcd_or_skip("the_next_leader_takes_a_placeholder_over") else { return };
+    let mut world = delaying();
+    (0..2).for_each(|_| super::fleet::join(&mut world, &etcd));
+    switch(&world);
+
+    world.instances[0].process.terminate();
+    world.instances[1].until(|status| status["fleet"]["instances"][1].is_null()).expect("it has left");
+
+    joins_together(&world);
+}
+
+#[test]
+fn the_next_process_takes_a_placeholder_over() {
+    let mut world = delaying().start();
+    switch(&world);
+
+    let count = Arc::<AtomicUsize>::default();
+    world.restart(|world| count_heartbeats(world, 1, count.clone()));
+
+    until_eq(|| count.load(Ordering::Relaxed), &1);
+}
+
+#[test]
+fn a_placeholder_whose_name_was_lost_is_replaced() {
+    let world = delaying().start();
+    world.direct[SECONDARY].members(GROUP);
+    Client::new(world.clusters[SECONDARY].addresses()[0]).with_id("pointsman").join(GROUP);
+
+    switch(&world);
+
+    until_it_has_stayed(&world);
+}
+
+#[test]
+fn a_placeholder_outlasts_its_connection() {
+    let world = delaying().start();
+    switch(&world);
+
+    at_heartbeats(&world, 1, Action::Close);
+
+    joins_together(&world);
 }
 
 #[test]

@@ -20,17 +20,18 @@ pub(crate) struct Raw {
     addresses: Vec<SocketAddr>,
     user: Option<String>,
     stream: Option<TcpStream>,
+    pub(crate) client_id: &'static str,
 }
 
 impl Raw {
     /// Somebody who logs in, or (`None`) does not.
     pub(crate) fn new(address: SocketAddr, user: Option<&str>) -> Self {
-        Self { addresses: vec![address], user: user.map(Into::into), stream: None }
+        Self { user: user.map(Into::into), ..Self::roaming(vec![address]) }
     }
 
     /// Somebody who sends no two requests in a row to the same address.
     pub(crate) fn roaming(addresses: Vec<SocketAddr>) -> Self {
-        Self { addresses, user: None, stream: None }
+        Self { addresses, user: None, stream: None, client_id: "raw" }
     }
 
     /// One request and its answer.
@@ -104,7 +105,7 @@ impl Raw {
     }
 
     fn exchange(&mut self, key: i16, version: i16, body: &Struct) -> Result<Struct, String> {
-        let frame = encode_request(key, version, 1, Some("raw"), body).map_err(|e| e.to_string())?;
+        let frame = encode_request(key, version, 1, Some(self.client_id), body).map_err(|e| e.to_string())?;
         self.exchange_frame(key, version, &frame)
     }
 

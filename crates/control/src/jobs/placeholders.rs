@@ -14,22 +14,25 @@ use pointsman_core::{
     Now,
     cluster::Cluster,
     groups::members::{Members, Placeholder},
-    limits::{FORM_DELAYS, FORM_WAIT, PLACEHOLDER_SESSION, PLACEHOLDERS},
+    limits::{FORM_DELAYS, FORM_WAIT, PLACEHOLDER_SESSION},
     support::error::{
-        COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR, REBALANCE_IN_PROGRESS,
+        COORDINATOR_LOAD_IN_PROGRESS, GROUP_AUTHORIZATION_FAILED, NOT_COORDINATOR, REBALANCE_IN_PROGRESS,
     },
 };
 use pointsman_socket::Dialer;
-use std::{
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
+use tokio_util::{
+    sync::{CancellationToken, DropGuard},
+    task::{TaskTracker, task_tracker::TaskTrackerToken},
+};
 
 const DELAY_KEY: &str = "group.initial.rebalance.delay.ms";
+/// Kafka's default. An inherited placeholder assumes it, because its first heartbeat cannot wait.
+const DEFAULT_DELAY: Duration = Duration::from_secs(3);
 /// Deadline of a step that no broker delays.
 const STEP: Duration = Duration::from_secs(3);
 /// No placeholder stays longer, whatever its broker does.
@@ -37,6 +40,9 @@ const LIFE: Duration = Duration::from_secs(120);
 const HEARTBEAT: Duration = Duration::from_millis(100);
 /// Their members read while they join.
 const COOPERATIVE: [&str; 2] = ["cooperative-sticky", "stream"];
+
+/// Groups, each with the placeholder that it has already.
+type Groups = BTreeMap<Box<str>, Option<Placeholder>>;
 
 /// The clusters of a planned switch.
 pub(crate) struct Placeholders {
@@ -51,16 +57,16 @@ pub(crate) struct Forming {
     pub(crate) target: Arc<str>,
     /// When that is due.
     pub(crate) until: Now,
-    joining: Weak<()>,
-    _needed: Arc<()>,
+    joining: TaskTracker,
+    _ends: DropGuard,
 }
 
 /// What each placeholder gets of a [`Forming`].
 #[derive(Clone)]
 struct Task {
     /// Dropped when the switch need not wait for it any more.
-    joining: Option<Arc<()>>,
-    needed: Weak<()>,
+    joining: Option<TaskTrackerToken>,
+    ended: CancellationToken,
     /// That of the target's brokers.
     delay: Duration,
 }
@@ -68,42 +74,56 @@ struct Task {
 /// A connection to the coordinator of a group.
 struct Coordinator(Connection, String);
 
+/// A group as its source has described it last. That of an inherited placeholder is unknown, because members may have left it.
+#[derive(Default)]
+struct Moving {
+    source: Option<Coordinator>,
+    group: Option<Group>,
+}
+
 impl Forming {
     pub(crate) fn is_formed(&self) -> bool {
-        self.joining.strong_count() == 0
+        self.joining.is_empty()
     }
 }
 
 impl Placeholders {
-    pub(crate) fn start(self, groups: Vec<Box<str>>, until: Now, tasks: &Tasks) -> Forming {
-        let (joining, owned, target) = (Arc::new(()), Arc::new(()), self.target.name.clone());
-        let needed = Arc::downgrade(&owned);
-        let forming = Forming { target, until, joining: Arc::downgrade(&joining), _needed: owned };
+    /// Forms these groups, and takes over the placeholders that another process has left on the target.
+    pub(crate) fn start(self, mut groups: Vec<Box<str>>, until: Now, tasks: &Tasks) -> Forming {
+        let (ended, target) = (CancellationToken::new(), self.target.name.clone());
+        let inherited = self.members.take_over_placeholders(&target);
+        groups.retain(|group| !inherited.contains_key(group));
+        let forming =
+            Forming { target, until, joining: TaskTracker::new(), _ends: ended.clone().drop_guard() };
+        let (this, task) =
+            (Arc::new(self), Task { joining: Some(forming.joining.token()), ended, delay: DEFAULT_DELAY });
+        let inherited = inherited.into_iter().map(|(group, placeholder)| (group, Some(placeholder)));
+        tasks.spawn(this.clone().run(inherited.collect(), task.clone()));
         tasks.spawn(Box::pin(async move {
-            let delay = timeout(STEP, self.delay()).await;
+            let delay = timeout(STEP, this.delay()).await;
             match delay.unwrap_or_else(|_| Err(CallError::Unanswered("no answer in time".into()))) {
                 Ok(delay) if FORM_DELAYS.contains(&delay) => {
-                    self.run(groups, Task { joining: Some(joining), needed, delay }).await;
+                    this.run(groups.into_iter().map(|group| (group, None)).collect(), Task { delay, ..task })
+                        .await;
                 }
                 Ok(_) => {}
-                Err(why) => tracing::info!(cluster = &*self.target.name, "no groups are formed: {why}"),
+                Err(why) => tracing::info!(cluster = &*this.target.name, "no groups are formed: {why}"),
             }
         }));
         forming
     }
 
-    async fn run(self, groups: Vec<Box<str>>, task: Task) {
-        let (this, mut all) = (Arc::new(self), JoinSet::new());
-        for group in groups.into_iter().take(PLACEHOLDERS) {
-            let (this, task) = (this.clone(), task.clone());
+    async fn run(self: Arc<Self>, groups: Groups, task: Task) {
+        let mut all = JoinSet::new();
+        for (group, inherited) in groups {
+            let (this, task) = (self.clone(), task.clone());
             all.spawn(async move {
-                if let Ok(Err(error)) = timeout(LIFE, Box::pin(this.form(&group, task))).await {
-                    tracing::info!(
-                        cluster = &*this.target.name,
-                        ?group,
-                        "the group has no placeholder: {error}"
-                    );
-                }
+                let why = match timeout(LIFE, Box::pin(this.form(&group, inherited, task))).await {
+                    Ok(Err(error)) if is_denied(&error) => "Pointsman's user needs Read on it".to_owned(),
+                    Ok(Err(error)) => error.to_string(),
+                    _ => return,
+                };
+                tracing::info!(cluster = &*this.target.name, ?group, "the group has no placeholder: {why}");
             });
         }
         drop(task);
@@ -111,7 +131,8 @@ impl Placeholders {
     }
 
     async fn delay(&self) -> Result<Duration, CallError> {
-        let (node, mut broker) = self.open(&self.target, None).await?;
+        let node = listed(&self.target, 0);
+        let mut broker = self.open(&self.target, node).await?;
         let millis = Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await?;
         let hidden = || format!("{DELAY_KEY} is not shown; that needs DescribeConfigs on the cluster");
         millis
@@ -120,61 +141,74 @@ impl Placeholders {
             .ok_or_else(|| CallError::Unanswered(hidden()))
     }
 
-    async fn form(&self, group: &str, mut task: Task) -> Result<(), CallError> {
-        let (mut source, mut target) =
-            tokio::try_join!(self.coordinator(&self.source, group), self.coordinator(&self.target, group))?;
-        let (mut moving, found) = tokio::try_join!(source.describe(), target.describe())?;
-        let is_eager = moving.protocol_type == "consumer" && !COOPERATIVE.contains(&&*moving.assignor);
-        if !is_eager
-            || moving.state != "Stable"
-            || !found.members.is_empty()
-            || task.needed.strong_count() == 0
-        {
-            return Ok(());
-        }
-        let Some(own) = target.admin().join_alone(&moving).await? else { return Ok(()) };
+    async fn form(
+        &self,
+        group: &str,
+        inherited: Option<Placeholder>,
+        mut task: Task,
+    ) -> Result<(), CallError> {
+        let mut target = self.coordinator(&self.target, group).await?;
+        let joined = match inherited {
+            Some(own) => Some((own, Moving::default())),
+            None => self.join(&mut target, &task).await?,
+        };
+        let Some((own, mut moving)) = joined else { return Ok(()) };
         self.members.set_placeholder(&self.target.name, group, Some(own.clone()));
         drop(task.joining.take());
         // If it just expired, members that have joined by then would get partitions without any delay.
-        let mut source = Some(source);
-        while self.stay((&mut source, &mut target), &mut moving, &own, &task).await.is_err() {
+        while self.stay(&mut target, &mut moving, &own, &task).await.is_err() {
             sleep(HEARTBEAT).await;
             target = self.coordinator(&self.target, group).await?;
         }
-        let left = target.admin().leave(group, &own).await;
+        let left = target.admin().leave(group, &own.member).await;
         self.members.set_placeholder(&self.target.name, group, None);
         left
+    }
+
+    /// `None`: this group gets no placeholder.
+    async fn join(
+        &self,
+        target: &mut Coordinator,
+        task: &Task,
+    ) -> Result<Option<(Placeholder, Moving)>, CallError> {
+        let mut source = self.coordinator(&self.source, &target.1).await?;
+        let (group, found) = tokio::try_join!(source.describe(), target.describe())?;
+        match &found.members[..] {
+            [] => {}
+            // Its process has ended before it knew the name. It would expire while members follow.
+            [orphan] if orphan.is_placeholder() => target.admin().leave(&group.id, &orphan.id).await?,
+            _ => return Ok(None),
+        }
+        let is_eager = group.protocol_type == "consumer" && !COOPERATIVE.contains(&&*group.assignor);
+        if !is_eager || group.state != "Stable" || task.ended.is_cancelled() {
+            return Ok(None);
+        }
+        let own = target.admin().join_alone(&group).await?;
+        Ok(own.map(|own| (own, Moving { source: Some(source), group: Some(group) })))
     }
 
     /// Returns when all members have followed, or none will. Each gives up its partitions before it joins, and gets none while this waits.
     async fn stay(
         &self,
-        (source, target): (&mut Option<Coordinator>, &mut Coordinator),
-        moving: &mut Group,
+        target: &mut Coordinator,
+        moving: &mut Moving,
         own: &Placeholder,
         task: &Task,
     ) -> Result<(), CallError> {
-        let (mut has_changed, mut renewed) = (false, Instant::now());
+        let (group, mut has_changed, mut renewed) = (target.1.clone(), false, Instant::now());
         let (mut joined, mut last_join) = (0, Instant::now());
         loop {
-            match target.admin().heartbeat(&moving.id, own).await? {
-                0 if has_changed || task.needed.strong_count() == 0 => return Ok(()),
-                0 => match describe_again(source).await {
-                    // Without its assignor a member could not join at all.
-                    Some(now) if now.state != "Stable" || now.assignor != moving.assignor => {
-                        has_changed = true;
-                    }
-                    Some(now) => *moving = now,
-                    None => {}
-                },
+            match target.admin().heartbeat(&group, own).await? {
+                0 if has_changed || task.ended.is_cancelled() => return Ok(()),
+                0 => has_changed = moving.has_changed().await,
                 REBALANCE_IN_PROGRESS => {
                     let found = target.describe().await?;
                     if found.members.len() > joined {
                         (joined, last_join) = (found.members.len(), Instant::now());
                     }
                     // A broker waits for a further member between one and two delays.
-                    let delays = match has_all(&found, moving) {
-                        true => u32::from(self.members.has_readers(&self.source.name, &moving.id)),
+                    let delays = match moving.group.as_ref().is_some_and(|moving| has_all(&found, moving)) {
+                        true => u32::from(self.members.has_readers(&self.source.name, &group)),
                         false => 2,
                     };
                     if last_join.elapsed() >= delays * task.delay {
@@ -187,35 +221,49 @@ impl Placeholders {
                 _ => return Ok(()),
             }
             if renewed.elapsed() >= PLACEHOLDER_SESSION / 3 {
-                self.members.set_placeholder(&self.target.name, &moving.id, Some(own.clone()));
+                self.members.set_placeholder(&self.target.name, &group, Some(own.clone()));
                 renewed = Instant::now();
             }
             sleep(HEARTBEAT).await;
         }
     }
 
+    /// Asks one broker after another.
     async fn coordinator(&self, cluster: &Cluster, group: &str) -> Result<Coordinator, CallError> {
-        let (asked, mut broker) = self.open(cluster, None).await?;
-        let begun = Instant::now();
-        let node = loop {
-            match Admin::Broker(&mut broker).coordinator(group).await {
-                Err(CallError::Code { code: COORDINATOR_NOT_AVAILABLE, .. }) if begun.elapsed() < STEP => {
-                    sleep(HEARTBEAT).await;
-                }
-                found => break found?,
+        let (begun, mut turn) = (Instant::now(), 0);
+        loop {
+            let attempt = async {
+                let asked = listed(cluster, turn);
+                let mut broker = self.open(cluster, asked).await?;
+                let node = Admin::Broker(&mut broker).coordinator(group).await?;
+                if node == asked { Ok(broker) } else { self.open(cluster, node).await }
+            };
+            match attempt.await {
+                Err(error) if !is_denied(&error) && begun.elapsed() < STEP => sleep(HEARTBEAT).await,
+                found => return Ok(Coordinator(found?, group.into())),
             }
-        };
-        let broker = if node == asked { broker } else { self.open(cluster, Some(node)).await?.1 };
-        Ok(Coordinator(broker, group.into()))
+            turn += 1;
+        }
     }
 
-    /// Connects to this broker, or to any.
-    async fn open(&self, cluster: &Cluster, node: Option<i32>) -> Result<(i32, Connection), CallError> {
+    async fn open(&self, cluster: &Cluster, node: i32) -> Result<Connection, CallError> {
         let topology = cluster.topology.load();
-        let found = topology.brokers.iter().find(|(id, of)| node.map_or(of.listed, |node| node == **id));
-        let (node, broker) = found.ok_or_else(|| CallError::Unanswered("a broker has no address".into()))?;
-        Ok((*node, Connection::open(&self.dialer.of(&cluster.name), &broker.address, FORM_WAIT).await?))
+        let broker = topology
+            .brokers
+            .get(&node)
+            .ok_or_else(|| CallError::Unanswered("a broker has no address".into()))?;
+        Connection::open(&self.dialer.of(&cluster.name), &broker.address, FORM_WAIT).await
     }
+}
+
+/// The node id of the listed broker whose turn it is, or -1.
+fn listed(cluster: &Cluster, turn: usize) -> i32 {
+    let topology = cluster.topology.load();
+    topology.brokers.iter().filter(|(_, of)| of.listed).cycle().nth(turn).map_or(-1, |(node, _)| *node)
+}
+
+fn is_denied(error: &CallError) -> bool {
+    matches!(error, CallError::Code { code: GROUP_AUTHORIZATION_FAILED, .. })
 }
 
 impl Coordinator {
@@ -230,12 +278,19 @@ impl Coordinator {
     }
 }
 
-/// A coordinator that fails is not asked again: its cluster may be lost, and then the members still come.
-async fn describe_again(source: &mut Option<Coordinator>) -> Option<Group> {
-    let mut coordinator = source.take()?;
-    let group = timeout(STEP, coordinator.describe()).await.ok()?.ok()?;
-    *source = Some(coordinator);
-    Some(group)
+impl Moving {
+    /// Describes it again. A coordinator that fails is not asked any more: its cluster may be lost, and then the members still come.
+    async fn has_changed(&mut self) -> bool {
+        let Some((mut source, group)) = self.source.take().zip(self.group.as_mut()) else { return false };
+        let Ok(Ok(now)) = timeout(STEP, source.describe()).await else { return false };
+        self.source = Some(source);
+        // Without its assignor a member could not join at all.
+        if now.state != "Stable" || now.assignor != group.assignor {
+            return true;
+        }
+        *group = now;
+        false
+    }
 }
 
 /// Whether each member has a counterpart. Their member ids differ between clusters.

@@ -50,7 +50,7 @@ impl Reconciler {
         }
         let was_unsettled =
             self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
-        let forms = !self.groups_to_form(at).is_empty();
+        let forms = !self.groups_to_form(at, 1).is_empty();
         let chain = &mut self.chains[at];
         chain.machine.set_forms(forms);
         // Passthrough sees no requests.

@@ -92,6 +92,7 @@ impl Chain {
         let mut handover = Handover::new(state);
         if let Some(state) = state.filter(|_| one_log.is_some()) {
             handover.members = Arc::new(Members::restore(&state.stale_members, now));
+            handover.members.restore_placeholders(&state.failover.placeholders);
         } else if let Some(state) = state {
             handover.members = Arc::new(Members::restore_listed(&state.stale_members, now));
         }
@@ -370,8 +371,10 @@ impl Chain {
             Some(logs) => logs.home(),
             None => self.machine.last().filter(|_| self.clusters.len() > 1).map(|cluster| (cluster, 0)),
         });
+        let mut failover = self.machine.saved();
+        failover.placeholders = self.handover.members.saved_placeholders();
         ChainState {
-            failover: self.machine.saved(),
+            failover,
             switches_total: self.switches_total,
             switches_by_cause: self.switches_by_cause.clone(),
             switches: self.switches.iter().rev().cloned().collect(),

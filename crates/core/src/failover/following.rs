@@ -39,7 +39,7 @@ impl Saved {
         let pending = self.phases.as_ref().and_then(|phases| phases.pending.as_ref());
         match pending.and_then(|left| left.from.clone().zip(left.resumable)) {
             Some((from, (since, epoch_base))) => {
-                Self { active: Some(from), since, epoch_base, phases: None, ..*self }
+                Self { active: Some(from), since, epoch_base, phases: None, ..self.clone() }
             }
             None if self.active.is_some() => Self { phases: None, ..self.clone() },
             None => self.clone(),

@@ -28,6 +28,9 @@ pub struct Saved {
     /// Only in a fleet: how far a switch is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phases: Option<Box<Phases>>,
+    /// Those of the last planned switch, while they are in their groups. The machine does not use them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub placeholders: crate::groups::members::SavedPlaceholders,
 }
 
 /// What a follower needs beyond what a restart needs. It has no times, because instances share no clock.
@@ -66,7 +69,7 @@ impl Machine {
             pinned: self.pinned,
             forced: self.forced,
             trailing: self.trailing(),
-            phases: None,
+            ..Saved::default()
         }
     }
 

@@ -35,7 +35,7 @@ use crate::{
 use life::Member;
 pub(crate) use life::{Join, Standing, Step};
 pub(crate) use owners::Round;
-pub use placeholders::Placeholder;
+pub use placeholders::{Placeholder, SavedPlaceholders};
 use pointsman_wire::ApiKey;
 use std::{
     collections::HashMap,

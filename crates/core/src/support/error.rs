@@ -41,6 +41,8 @@ pub const GROUP_ID_NOT_FOUND: i16 = 69;
 pub const GROUP_SUBSCRIBED_TO_TOPIC: i16 = 86;
 /// The client may not access the topic.
 pub const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+/// The client may not access the group.
+pub const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 /// The requested broker is down.
 pub const BROKER_NOT_AVAILABLE: i16 = 8;
 /// Only brokers may send this request.

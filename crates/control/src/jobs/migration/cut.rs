@@ -29,13 +29,13 @@ use pointsman_core::{
     limits,
     log::migration::{Extent, Placements},
     snapshot::{Barrier, ChainIndex, VirtualCluster},
+    support::error::GROUP_AUTHORIZATION_FAILED,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The ends must stay the same for so long. A Produce with acks=0 may still be on its way.
 const QUIET: Duration = Duration::from_millis(20);
-const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 
 struct Cut<'a> {
     run: &'a Run,

@@ -1,9 +1,9 @@
 //! Why an offset reset was refused or has failed.
 
 use crate::kafka::CallError;
-use pointsman_core::support::error::{TOPIC_AUTHORIZATION_FAILED, UNKNOWN_MEMBER_ID};
-
-const GROUP_AUTHORIZATION_FAILED: i16 = 30;
+use pointsman_core::support::error::{
+    GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_MEMBER_ID,
+};
 
 /// The kind of an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]

@@ -1,7 +1,10 @@
 //! The requests of a member of a classic group that reads nothing.
 
-use super::{Admin, groups::Group};
-use crate::kafka::CallError;
+use super::{
+    Admin,
+    groups::{Group, Member},
+};
+use crate::kafka::{CallError, connection::CLIENT};
 use bytes::Bytes;
 use pointsman_core::{groups::members::Placeholder, limits::PLACEHOLDER_SESSION};
 use pointsman_wire::{ApiKey, Struct};
@@ -25,25 +28,36 @@ impl Admin<'_> {
         let own =
             Placeholder { member: joined.str("MemberId").into(), generation: joined.i32("GenerationId") };
         if joined.structs("Members").count() != 1 {
-            return self.leave(&like.id, &own).await.map(|()| None);
+            return self.leave(&like.id, &own.member).await.map(|()| None);
         }
         // A heartbeat would get the same error.
-        self.send(ApiKey::SYNC_GROUP, 0..=3, request(&like.id, &own).with("GenerationId", own.generation))
-            .await?;
+        self.send(
+            ApiKey::SYNC_GROUP,
+            0..=3,
+            request(&like.id, &own.member).with("GenerationId", own.generation),
+        )
+        .await?;
         Ok(Some(own))
     }
 
     /// Returns the error code.
     pub(crate) async fn heartbeat(&mut self, group: &str, own: &Placeholder) -> Result<i16, CallError> {
-        let request = request(group, own).with("GenerationId", own.generation);
+        let request = request(group, &own.member).with("GenerationId", own.generation);
         Ok(self.send(ApiKey::HEARTBEAT, 0..=3, request).await?.i16("ErrorCode"))
     }
 
-    pub(crate) async fn leave(&mut self, group: &str, own: &Placeholder) -> Result<(), CallError> {
-        self.call(ApiKey::LEAVE_GROUP, 0..=2, request(group, own)).await.map(drop)
+    pub(crate) async fn leave(&mut self, group: &str, member: &str) -> Result<(), CallError> {
+        self.call(ApiKey::LEAVE_GROUP, 0..=2, request(group, member)).await.map(drop)
     }
 }
 
-fn request(group: &str, own: &Placeholder) -> Struct {
-    Struct::new().with("GroupId", group).with("MemberId", &*own.member)
+impl Member {
+    /// Whether a process of Pointsman has joined so.
+    pub(crate) fn is_placeholder(&self) -> bool {
+        self.client_id == CLIENT && self.assignment.as_ref().is_none_or(Vec::is_empty)
+    }
+}
+
+fn request(group: &str, member: &str) -> Struct {
+    Struct::new().with("GroupId", group).with("MemberId", member)
 }

@@ -2,21 +2,24 @@
 
 use super::super::reconciler::Reconciler;
 use crate::jobs::placeholders::Placeholders;
-use pointsman_core::{failover::Input, limits::PLACEHOLDER_PATIENCE};
+use pointsman_core::{
+    failover::Input,
+    limits::{PLACEHOLDER_PATIENCE, PLACEHOLDERS},
+};
 use std::sync::Arc;
 
 impl Reconciler {
-    /// The groups that a switch would form.
-    pub(in super::super) fn groups_to_form(&self, at: usize) -> Vec<Box<str>> {
+    /// At most so many of the groups that a switch would form.
+    pub(in super::super) fn groups_to_form(&self, at: usize, most: usize) -> Vec<Box<str>> {
         let chain = &self.chains[at];
         // MirrorMaker and synchronous copies need a standby that takes commits at every moment.
         let is_possible =
             chain.one_log.is_some() && !chain.is_replicated() && chain.synchronous_scope().is_none();
         let active = chain.machine.active().filter(|_| is_possible);
-        active.map(|active| chain.handover.members.classic_groups(active)).unwrap_or_default()
+        active.map(|active| chain.handover.members.classic_groups(active, most)).unwrap_or_default()
     }
 
-    /// Starts placeholders, steps the machine when they are in their groups, and ends those that are no longer needed.
+    /// Starts placeholders or takes them over, steps the machine when they are in their groups, and ends those that are no longer needed.
     pub(super) fn check_placeholders(&mut self, at: usize) {
         let (now, follows, chain) = (self.around.clock.now(), self.follows(), &mut self.chains[at]);
         let (machine, members) = (&chain.machine, &chain.handover.members);
@@ -27,18 +30,24 @@ impl Reconciler {
         }
         logs.forming.take_if(|of| machine.heading() != Some(&of.target) || of.until <= now);
         let Some(to) = machine.parting().filter(|_| machine.is_forming() && !follows).cloned() else {
+            if !follows
+                && logs.forming.is_none()
+                && let Some(on) = members.with_inherited_placeholders()
+            {
+                self.start_placeholders(at, &on, Vec::new());
+            }
             return;
         };
         let is_formed = match &logs.forming {
             Some(forming) => forming.is_formed(),
-            None => self.start_placeholders(at, &to).is_none(),
+            None => self.start_placeholders(at, &to, self.groups_to_form(at, PLACEHOLDERS)).is_none(),
         };
         if is_formed {
             self.step(at, Input::GroupsFormed);
         }
     }
 
-    fn start_placeholders(&mut self, at: usize, to: &Arc<str>) -> Option<()> {
+    fn start_placeholders(&mut self, at: usize, to: &Arc<str>, groups: Vec<Box<str>>) -> Option<()> {
         let chain = &self.chains[at];
         let find =
             |name: &Arc<str>| Some(self.clusters.iter().find(|of| of.config.name == *name)?.shared.clone());
@@ -50,13 +59,13 @@ impl Reconciler {
             return None;
         }
         let placeholders = Placeholders {
-            source: find(chain.machine.active()?)?,
-            target: find(to)?,
+            source: find(chain.machine.last()?)?,
+            target: find(to).filter(|of| !of.topology.load().brokers.is_empty())?,
             dialer: self.around.dialer.clone(),
             members: chain.handover.members.clone(),
         };
         let until = self.around.clock.now() + PLACEHOLDER_PATIENCE;
-        let forming = placeholders.start(self.groups_to_form(at), until, &self.around.tasks);
+        let forming = placeholders.start(groups, until, &self.around.tasks);
         self.chains[at].one_log.as_mut()?.forming = Some(forming);
         Some(())
     }

@@ -62,7 +62,7 @@ fn state() -> State {
         pinned: false,
         forced: false,
         trailing: true,
-        phases: None,
+        ..Saved::default()
     };
     let main = ChainState {
         failover: saved,

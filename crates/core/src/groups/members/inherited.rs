@@ -160,10 +160,11 @@ impl Members {
         saved
     }
 
-    /// Whether [`saved`](Self::saved) may differ from its last result.
+    /// Whether [`saved`](Self::saved) or [`saved_placeholders`](Self::saved_placeholders) may differ from its last result.
     pub fn has_news(&self) -> bool {
-        let Table { inheritance, now, .. } = &*self.table();
+        let Table { inheritance, placeholders, now, .. } = &*self.table();
         inheritance.has_news
+            || placeholders.has_news
             || (*now >= inheritance.expiry && !inheritance.stored.0.is_empty())
             || inheritance.resets.values().any(|until| now >= until)
     }

@@ -2,12 +2,16 @@
 //! commits there in the placeholder's name.
 
 use super::{Key, Members, Table};
-use crate::{Now, fleet::facts::Fact, limits::PLACEHOLDER_SESSION};
+use crate::{
+    Now,
+    fleet::facts::Fact,
+    limits::{PLACEHOLDER_SESSION, PLACEHOLDERS},
+};
 use pointsman_wire::Struct;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// A member without topics, in one generation of its group.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Placeholder {
     /// Its member id.
     pub member: String,
@@ -15,11 +19,24 @@ pub struct Placeholder {
     pub generation: i32,
 }
 
+/// Placeholders with their cluster and group, for the state store.
+pub type SavedPlaceholders = Vec<(Key, Placeholder)>;
+
 #[derive(Debug, Default)]
 pub(super) struct Placeholders {
-    /// Each with the time at which its coordinator drops it.
-    present: BTreeMap<Key, (Placeholder, Now)>,
+    present: BTreeMap<Key, Present>,
     is_forming: bool,
+    /// One has come or left since the state was stored.
+    pub(super) has_news: bool,
+}
+
+#[derive(Debug)]
+struct Present {
+    placeholder: Placeholder,
+    /// When its coordinator drops it.
+    until: Now,
+    /// Whether this process sends its heartbeats.
+    is_own: bool,
 }
 
 impl Placeholder {
@@ -30,22 +47,27 @@ impl Placeholder {
 }
 
 impl Table {
-    pub(super) fn note_placeholder(&mut self, key: Key, placeholder: Option<Placeholder>) {
+    pub(super) fn note_placeholder(&mut self, key: Key, placeholder: Option<Placeholder>, is_own: bool) {
         let (present, now) = (&mut self.placeholders.present, self.now);
-        present.retain(|other, (_, until)| *other != key && now < *until);
-        present.extend(placeholder.map(|placeholder| (key, (placeholder, now + PLACEHOLDER_SESSION))));
+        let (before, was_own) = present.remove(&key).map(|of| (of.placeholder, of.is_own)).unzip();
+        // A former leader may still renew it.
+        let is_own = is_own || (was_own == Some(true) && before == placeholder);
+        self.placeholders.has_news |= self.journal.is_none() && before != placeholder;
+        present.retain(|_, of| now < of.until);
+        let until = now + PLACEHOLDER_SESSION;
+        present.extend(placeholder.map(|placeholder| (key, Present { placeholder, until, is_own })));
     }
 }
 
 impl Members {
-    /// The classic groups that a switch would move away from this cluster.
-    pub fn classic_groups(&self, cluster: &Arc<str>) -> Vec<Box<str>> {
+    /// At most so many of the classic groups that a switch would move away from this cluster.
+    pub fn classic_groups(&self, cluster: &Arc<str>, most: usize) -> Vec<Box<str>> {
         let table = self.table();
         let left = table.left(cluster);
         let classic = table.groups.iter().filter(|((on, _), group)| {
             on == cluster && group.members.iter().any(|of| of.heartbeat_api().is_none() && !of.is_stale(left))
         });
-        classic.map(|((_, name), _)| name.clone()).collect()
+        classic.take(most).map(|((_, name), _)| name.clone()).collect()
     }
 
     /// Whether a client of this instance still has partitions from its group on this cluster.
@@ -62,13 +84,48 @@ impl Members {
             let named = placeholder.clone().map(|of| (of.member, of.generation));
             journal.note(Fact::Placeholder(cluster.clone(), group.into(), named));
         }
-        table.note_placeholder((cluster.clone(), group.into()), placeholder);
+        table.note_placeholder((cluster.clone(), group.into()), placeholder, true);
+    }
+
+    /// A cluster with placeholders of another process.
+    pub fn with_inherited_placeholders(&self) -> Option<Arc<str>> {
+        let table = self.table();
+        let mut present = table.placeholders.present.iter();
+        present.find(|(_, of)| !of.is_own && table.now < of.until).map(|((cluster, _), _)| cluster.clone())
+    }
+
+    /// Makes those of a cluster this process's own. Returns each with its group.
+    pub fn take_over_placeholders(&self, cluster: &Arc<str>) -> BTreeMap<Box<str>, Placeholder> {
+        let mut taken = BTreeMap::new();
+        let Table { placeholders, now, .. } = &mut *self.table();
+        for ((on, group), of) in &mut placeholders.present {
+            if on == cluster && !std::mem::replace(&mut of.is_own, true) && *now < of.until {
+                taken.insert(group.clone(), of.placeholder.clone());
+            }
+        }
+        taken
+    }
+
+    /// Those that the next process must take over. A fleet shares them as facts instead.
+    pub fn saved_placeholders(&self) -> SavedPlaceholders {
+        let Table { placeholders, now, journal, .. } = &mut *self.table();
+        placeholders.has_news = false;
+        let present = placeholders.present.iter().filter(|(_, of)| journal.is_none() && *now < of.until);
+        present.map(|(key, of)| (key.clone(), of.placeholder.clone())).collect()
+    }
+
+    /// Notes those of a former process.
+    pub fn restore_placeholders(&self, saved: &SavedPlaceholders) {
+        for (key, placeholder) in saved.iter().take(PLACEHOLDERS).cloned() {
+            self.table().note_placeholder(key, Some(placeholder), false);
+        }
     }
 
     /// The placeholder in a cluster's group.
     pub fn placeholder(&self, cluster: &Arc<str>, group: &str) -> Option<Placeholder> {
         let table = self.table();
-        let (placeholder, until) = table.placeholders.present.get(&(cluster.clone(), group.into()))?;
+        let Present { placeholder, until, .. } =
+            table.placeholders.present.get(&(cluster.clone(), group.into()))?;
         (table.now < *until).then(|| placeholder.clone())
     }
 

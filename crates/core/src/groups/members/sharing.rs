@@ -69,7 +69,7 @@ impl Members {
         }
         if let Fact::Placeholder(cluster, group, named) = fact {
             let placeholder = named.clone().map(|(member, generation)| Placeholder { member, generation });
-            return self.table().note_placeholder((cluster.clone(), group.clone()), placeholder);
+            return self.table().note_placeholder((cluster.clone(), group.clone()), placeholder, false);
         }
         if let Fact::Reset(group) = fact {
             self.table().reset_stale(group);

@@ -91,7 +91,6 @@ fn member_error(answer: &Struct) -> Option<i16> {
 }
 
 fn is_about_member(code: i16) -> bool {
-    const GROUP_AUTHORIZATION_FAILED: i16 = 30;
     const FENCED_INSTANCE_ID: i16 = 82;
     matches!(
         code,
@@ -101,7 +100,7 @@ fn is_about_member(code: i16) -> bool {
             | error::ILLEGAL_GENERATION
             | error::UNKNOWN_MEMBER_ID
             | error::REBALANCE_IN_PROGRESS
-            | GROUP_AUTHORIZATION_FAILED
+            | error::GROUP_AUTHORIZATION_FAILED
             | FENCED_INSTANCE_ID
             | error::FENCED_MEMBER_EPOCH
             | error::STALE_MEMBER_EPOCH
