@@ -182,6 +182,26 @@ fn a_restart_without_the_primary_serves_the_history() {
 }
 
 #[test]
+fn a_failover_takes_the_prepared_logs_of_idle_topics() {
+    let (mut world, idle) = (World::new(2), ("idle", 0));
+    world.main = world.main.replace("replication: asynchronous", "positions: one_log");
+    world.direct.iter().for_each(|cluster| cluster.create("wide", 1_001, &[]));
+    world.direct[SECONDARY].create(ORDERS.0, 1, &[]);
+    world.direct.iter().for_each(|cluster| cluster.create(idle.0, 1, &[]));
+    world.direct[PRIMARY].write(idle, "a b");
+    let world = world.start();
+    world.until_logged("a failover is prepared for 3 idle topics");
+    world.client.write(ORDERS, "a b");
+
+    world.fail_over();
+
+    world.until_logged("idle topics were prepared");
+    assert_eq!([idle, ORDERS].map(|partition| world.client.write(partition, "c")), [2_000_000; 2]);
+    world.revive(PRIMARY);
+    world.client.until_read(idle, "a b c");
+}
+
+#[test]
 fn a_failover_among_many_idle_partitions_repeats_and_hides_no_record() {
     let (world, idle) = (World::new(2), ("wide", 7));
     world.direct[PRIMARY].create(idle.0, 1_001, &[]);

@@ -101,8 +101,9 @@ impl World {
                 self.access
             );
         }
-        self.instances
-            .push(Instance::start(Path::new(BINARY), &self.scratch.0, admin, &text).expect("it starts"));
+        let log = vec![("RUST_LOG", "info,pointsman_control::reconcile::one_log::preparation=debug".into())];
+        let instance = Instance::start_in(log, Path::new(BINARY), &self.scratch.0, admin, &text);
+        self.instances.push(instance.expect("it starts"));
         self.client = Client::new(listen);
     }
 

@@ -3,7 +3,10 @@
 use super::{cluster::ClusterMonitor, reconciler::Reconciler};
 use pointsman_core::{
     cluster::health::Standing,
-    failover::{Action, Input, Machine, Moment},
+    failover::{
+        Action, Input, Machine, Moment,
+        moves::{Kind, Step},
+    },
     limits::MANY_PARTITIONS,
 };
 
@@ -89,11 +92,20 @@ impl Reconciler {
         let chain = &mut self.chains[at];
         let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
         let Some(active) = active else { return };
-        let partitions: usize =
-            active.shared.topology.load().topics.values().map(|of| of.partitions.len()).sum();
         match chain.one_log.as_mut().filter(|logs| logs.measuring().is_some() && self.fleet.is_none()) {
-            Some(logs) if partitions > MANY_PARTITIONS => logs.awaits_topics = true,
+            Some(logs) if active.partitions() > MANY_PARTITIONS => logs.awaits_topics = true,
             _ => active.refresher.refresh(),
+        }
+    }
+
+    /// Stores the state, unless the many logs of a failover are about to be stored with it. Clients wait for that write, which would queue up.
+    fn save_step(&mut self, at: usize) {
+        let moving =
+            self.chains[at].one_log.as_ref().filter(|logs| logs.awaits_topics).and_then(|logs| logs.moving);
+        let is_due = moving.is_some_and(|of| (of.kind(), of.step()) == (Kind::Failover, Step::Measure));
+        // A crash must not forget an operator's order.
+        if !is_due || self.chains[at].machine.pinned() {
+            self.save();
         }
     }
 
@@ -117,8 +129,8 @@ impl Reconciler {
                 self.switch_logs(at);
                 self.publish(generation);
                 self.refresh_state(at, now);
-                self.save();
                 self.list_topics(at);
+                self.save_step(at);
                 self.begin_drain(at);
                 let chain = &mut self.chains[at];
                 if !chain.machine.trailing() {
@@ -144,7 +156,7 @@ impl Reconciler {
             }
             Action::Report(switch) => {
                 self.chains[at].record_switch(&switch, &self.clusters, now);
-                self.save();
+                self.save_step(at);
             }
         }
     }

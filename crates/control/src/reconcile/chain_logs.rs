@@ -13,7 +13,7 @@ mod switched;
 pub(crate) use switched::SwitchedLogs;
 
 use super::copies::Copies;
-use crate::jobs::placeholders::Forming;
+use crate::{jobs::placeholders::Forming, reconcile::one_log::Preparation};
 use kept::Kept;
 use late::LateRecords;
 use mirroring::Mirroring;
@@ -103,6 +103,7 @@ pub(crate) struct ChainLogs {
     joined_check: Now,
     /// The placeholders of the last planned switch.
     pub(super) forming: Option<Forming>,
+    pub(super) preparation: Preparation,
     /// The move that is changing these logs.
     pub(super) moving: Option<Move>,
     /// When the last fence began, and the reads of the old cluster's ends then.
@@ -166,6 +167,7 @@ impl ChainLogs {
             awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
             forming: None,
+            preparation: Preparation::default(),
             moving: None,
             fenced: (now, 0),
             awaited_until: Now::ZERO,

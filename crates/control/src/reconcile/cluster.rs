@@ -372,6 +372,11 @@ impl ClusterMonitor {
         brokers.into_iter().map(|b| b.address).collect()
     }
 
+    /// The number of its partitions.
+    pub(super) fn partitions(&self) -> usize {
+        self.shared.topology.load().topics.values().map(|of| of.partitions.len()).sum()
+    }
+
     /// Highest leader epoch that clients may have seen.
     pub(crate) fn max_epoch(&self) -> i32 {
         self.shared.topology.load().max_epoch.max(self.epoch_floor)

@@ -5,9 +5,10 @@ use super::{
     format::{GUARDED, NEWEST},
     routing::StoredRouting,
 };
+use aws_lc_rs::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 use serde::Deserialize;
 use std::{collections::BTreeMap, io, sync::Arc};
-use uuid::Uuid;
+use uuid::{Builder, Uuid};
 
 /// The text before the state. The checksum covers the bytes between it and the last brace.
 const BODY: &str = "\"state\":";
@@ -93,7 +94,7 @@ pub(crate) fn encode(state: &State, limit: usize) -> io::Result<String> {
 }
 
 fn text(state: &State) -> io::Result<String> {
-    let body = serde_json::to_string_pretty(state)?;
+    let mut body = serde_json::to_string_pretty(state)?;
     let format = state.format();
     let all: BTreeMap<_, _> =
         state.virtual_clusters.iter().filter_map(|(name, of)| Some((name, of.routing.as_ref()?))).collect();
@@ -104,7 +105,9 @@ fn text(state: &State) -> io::Result<String> {
     } else {
         format!("\n\"routing\":{},\n", serde_json::json!([routing, digest(&routing)]))
     };
-    Ok(format!("{{\"format\":{format},\"checksum\":\"{}\",{routing}{BODY}{body}}}\n", digest(&body)))
+    // In place, because it can have megabytes.
+    body.insert_str(0, &format!("{{\"format\":{format},\"checksum\":\"{}\",{routing}{BODY}", digest(&body)));
+    Ok(body + "}\n")
 }
 
 /// Raises the format of an encoded state, so that releases without a roster refuse it.
@@ -121,7 +124,11 @@ pub(crate) fn is_guarded(text: &str) -> bool {
     format.is_some_and(|(format, _)| format.parse().is_ok_and(|format: u64| format >= GUARDED))
 }
 
-/// A shortened SHA-1, against damage but not against forgery.
+/// A UUID of version 5, against damage but not against forgery. The SHA-1 of the crate `uuid` does not use the processor's instructions for it.
 pub(crate) fn digest(text: &str) -> String {
-    Uuid::new_v5(&Uuid::NAMESPACE_OID, text.as_bytes()).simple().to_string()
+    let mut hash = Context::new(&SHA1_FOR_LEGACY_USE_ONLY);
+    hash.update(Uuid::NAMESPACE_OID.as_bytes());
+    hash.update(text.as_bytes());
+    let hash = hash.finish();
+    Builder::from_sha1_bytes(std::array::from_fn(|at| hash.as_ref()[at])).as_uuid().simple().to_string()
 }

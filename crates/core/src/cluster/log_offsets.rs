@@ -38,6 +38,11 @@ impl LogOffsets {
         move |partition| offsets?.get(usize::try_from(partition).ok()?).copied().filter(|offset| *offset >= 0)
     }
 
+    /// The offsets of a topic by partition. Unknown ones are negative.
+    pub(crate) fn row(&self, topic: &str) -> &[i64] {
+        self.topics.get(topic).map_or(&[], Vec::as_slice)
+    }
+
     /// Partition and offset of all that are known of a topic.
     pub fn of(&self, topic: &str) -> impl Iterator<Item = (i32, i64)> {
         (0..).zip(self.topics.get(topic).into_iter().flatten().copied()).filter(|(_, offset)| *offset >= 0)

@@ -33,17 +33,20 @@ impl Machine {
         (self.standing(decided) == Standing::Quorum).then(|| decided.clone())
     }
 
+    /// Where a failover from this cluster would go.
+    pub fn fallback(&self, from: &Arc<str>) -> Option<&Arc<str>> {
+        self.chain
+            .iter()
+            .find(|c| *c != from && self.standing(c) == Standing::Quorum && !self.out_of_sync.contains(c))
+    }
+
     /// Whether to leave the active cluster now, what for, and why.
     pub(super) fn reason_to_leave(&self, active: &Arc<str>, now: Now) -> Option<(Option<Arc<str>>, Reason)> {
         if self.standing(active) == Standing::Lost {
             if self.forced {
                 return None;
             }
-            let with_quorum = self
-                .chain
-                .iter()
-                .find(|c| self.standing(c) == Standing::Quorum && !self.out_of_sync.contains(c));
-            return self.rules.automatic.then(|| (with_quorum.cloned(), Reason::QuorumLost));
+            return self.rules.automatic.then(|| (self.fallback(active).cloned(), Reason::QuorumLost));
         }
         let (at, to) = self.failback_at(active)?;
         (now >= at).then_some((Some(to), Reason::Failback))

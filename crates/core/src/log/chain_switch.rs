@@ -1,6 +1,6 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
-use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, switch::WATCHED};
+use super::{ClusterId, Generation, Log, Logs, OPEN, Prepared, Rest, Returned, Switch, switch::WATCHED};
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -76,29 +76,31 @@ impl Logs {
     /// The logs after a switch. Topics that only other clusters than `from` have stay as they are there.
     #[must_use]
     pub fn switched(&self, by: &ChainSwitch) -> Self {
-        let mut topics = by.topics.as_ref().unwrap_or(&by.likely).clone();
-        for (topic, logs) in self.iter() {
-            let partitions = topics.entry(topic.clone()).or_default();
-            *partitions = logs.len().max(*partitions);
-        }
-        let mut after = self.clone();
-        for (topic, partitions) in topics {
-            // Nothing was left behind in a log that has always been on the cluster where producers stay.
-            if (by.is_in_place() && self.get(&topic, 0).is_none()) || self.has_left(&topic) {
-                continue;
-            }
-            let log = |partition| match self.get(&topic, partition) {
-                Some(log) => by.log(log, &topic, partition),
-                None => by.log(&Log::new(by.from), &topic, partition),
-            };
-            let logs = (0..).take(partitions).map(log).collect();
-            after.set(topic, logs);
-        }
-        after
+        Prepared::default().switched(self, by).0
     }
 }
 
 impl ChainSwitch {
+    /// The topics that may get other logs, each with its number of partitions.
+    pub(super) fn moved_topics(&self, before: &Logs) -> BTreeMap<Arc<str>, usize> {
+        let mut topics = self.topics.as_ref().unwrap_or(&self.likely).clone();
+        for (topic, logs) in before.iter() {
+            let partitions = topics.entry(topic.clone()).or_default();
+            *partitions = logs.len().max(*partitions);
+        }
+        // Nothing was left behind in a log that has always been on the cluster where producers stay.
+        let stays = |topic: &str| self.is_in_place() && before.get(topic, 0).is_none();
+        topics.retain(|topic, _| !stays(topic) && !before.has_left(topic));
+        topics
+    }
+
+    /// The logs of one of them after the switch.
+    pub(super) fn topic(&self, before: &Logs, topic: &str, partitions: usize) -> Arc<[Log]> {
+        let new = Log::new(self.from);
+        let logs = before.of(topic).unwrap_or_default().iter().chain(std::iter::repeat(&new));
+        (0..).zip(logs).take(partitions).map(|(partition, log)| self.log(log, topic, partition)).collect()
+    }
+
     /// What was polled on `from` is too old. New spans begin above all numbers that clients can hold, also for topics that only `to` has listed.
     pub fn forget_ends(&mut self) {
         self.polled = LogOffsets::default();

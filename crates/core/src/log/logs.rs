@@ -1,12 +1,37 @@
 //! The logs of all partitions of a chain.
 
-use super::Log;
+use super::{Log, saved::text};
 use rpds::HashTrieMapSync;
-use std::sync::Arc;
+use serde_json::value::RawValue;
+use std::{
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
 /// The logs of all partitions that a switch has changed. A copy costs nothing, and shares what did not change since.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Logs(HashTrieMapSync<Arc<str>, Arc<[Log]>>);
+pub struct Logs(HashTrieMapSync<Arc<str>, TopicLogs>);
+
+#[derive(Clone)]
+struct TopicLogs {
+    logs: Arc<[Log]>,
+    /// As it is stored. Clients wait for several writes of the state at a switch, and most topics are the same in all.
+    text: OnceLock<Arc<RawValue>>,
+}
+
+impl PartialEq for TopicLogs {
+    fn eq(&self, other: &Self) -> bool {
+        self.logs == other.logs
+    }
+}
+
+impl Eq for TopicLogs {}
+
+impl fmt::Debug for TopicLogs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.logs.fmt(f)
+    }
+}
 
 impl Logs {
     /// The log of a partition; `None`: it has always been on one cluster, and nothing is translated.
@@ -16,7 +41,7 @@ impl Logs {
 
     /// The logs of a topic, in the order of its partitions.
     pub fn of(&self, topic: &str) -> Option<&[Log]> {
-        self.0.get(topic).map(|logs| &**logs)
+        self.0.get(topic).map(|of| &*of.logs)
     }
 
     /// Whether a topic has migrated to another chain. No switch of this one changes its logs.
@@ -41,7 +66,17 @@ impl Logs {
 
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
-        self.0.insert_mut(topic, logs);
+        self.0.insert_mut(topic, TopicLogs { logs, text: OnceLock::new() });
+    }
+
+    /// Takes the logs of a topic with their text from `other`. Returns whether that has any.
+    pub(super) fn share(&mut self, other: &Self, topic: &Arc<str>) -> bool {
+        other.0.get(topic).map(|of| self.0.insert_mut(topic.clone(), of.clone())).is_some()
+    }
+
+    /// Topics with their logs as JSON, in no order.
+    pub(super) fn texts(&self) -> impl Iterator<Item = (&Arc<str>, &RawValue)> {
+        self.0.iter().map(|(topic, of)| (topic, &**of.text.get_or_init(|| text(&of.logs).into())))
     }
 
     /// Forgets a topic that no cluster has any more.
@@ -51,6 +86,6 @@ impl Logs {
 
     /// Topics with their logs, in no order.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<[Log]>)> {
-        self.0.iter()
+        self.0.iter().map(|(topic, of)| (topic, &of.logs))
     }
 }

@@ -11,10 +11,14 @@ impl ChainSwitch {
     /// Replaces the polled ends on `to` by those that were read after its copy had ended.
     pub fn take_copied_ends(&mut self, logs: &Logs, ends: &LogOffsets) {
         let Some(holding) = self.live.get_mut(&self.to) else { return };
-        let copied = ends
-            .known()
-            .filter(|(topic, partition, _)| logs.get(topic, *partition).is_some_and(Log::is_replicated));
-        copied.for_each(|(topic, partition, end)| holding.ends.set(topic, partition, end));
+        for (topic, _) in logs.iter() {
+            if ends.row(topic) != holding.ends.row(topic) {
+                let copied = ends
+                    .of(topic)
+                    .filter(|(index, _)| logs.get(topic, *index).is_some_and(Log::is_replicated));
+                copied.for_each(|(index, end)| holding.ends.set(topic, index, end));
+            }
+        }
     }
 
     /// The log after the switch. `None`: the target lacks its history, so that stays where it is, as without a replication.

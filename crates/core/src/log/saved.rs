@@ -3,6 +3,7 @@
 use super::{ClusterId, Clusters, Log, Logs, Topics, synchronous::InSync};
 use crate::cluster::LogOffsets;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use serde_json::value::{RawValue, to_raw_value};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -63,18 +64,19 @@ impl SavedLogs {
 /// hundreds of megabytes.
 impl Serialize for Logs {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.iter().map(|(topic, logs)| (topic, text(logs))))
+        serializer.collect_map(self.texts())
     }
 }
 
-fn text(logs: &[Log]) -> String {
+pub(super) fn text(logs: &[Log]) -> Box<RawValue> {
     let mut text = String::new();
     for log in logs {
         log.write_text(&mut text);
         text.push(',');
     }
     text.pop();
-    text
+    // Every string can be written as JSON.
+    to_raw_value(&text).unwrap_or_default()
 }
 
 impl<'de> Deserialize<'de> for Logs {

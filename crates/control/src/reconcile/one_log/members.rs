@@ -86,11 +86,11 @@ impl Reconciler {
         }
     }
 
-    /// Ends the writers of the copies. In a fleet only the leader has them.
+    /// Ends the writers of the copies, and the preparation of failovers. In a fleet only the leader has them.
     pub(in super::super) fn stop_copying(&mut self) {
         self.virtual_clusters.iter_mut().for_each(|of| of.copies = Copies::default());
         for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
-            logs.copies = Copies::default();
+            (logs.copies, logs.preparation) = Default::default();
         }
     }
 
@@ -112,6 +112,7 @@ impl Reconciler {
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
             self.chains[at].note_unready(&self.clusters);
+            self.prepare_failover(at, now);
         }
         self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
         self.check_in_sync(at);

@@ -4,6 +4,7 @@ mod copiers;
 mod following;
 mod members;
 mod plan;
+mod preparation;
 mod replica;
 mod span_count;
 mod start;
@@ -17,6 +18,7 @@ use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,
 };
+pub(super) use preparation::Preparation;
 pub(super) use replica::copies_caught_up;
 pub(super) use start::restore;
 

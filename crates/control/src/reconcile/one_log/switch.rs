@@ -49,6 +49,15 @@ impl Reconciler {
         }
     }
 
+    /// What is known now of a switch to this cluster.
+    pub(super) fn plan(&self, at: usize, to: &str, generation: u64) -> Option<Plan> {
+        let logs = self.chains[at].one_log.as_ref()?;
+        let mut plan = Plan::new(logs, &self.clusters, &self.chains[at], to, generation)?;
+        plan.switch.is_in_fleet = self.fleet.is_some();
+        plan.switch.copied = logs.copiers.wanted(plan.switch.topics.iter().flatten().map(|(topic, _)| topic));
+        Some(plan)
+    }
+
     /// Makes the logs that come of a switch, in a task of its own: there may be many.
     pub(in super::super) fn measure(&mut self, at: usize, generation: u64) {
         let now = self.around.clock.now();
@@ -58,10 +67,8 @@ impl Reconciler {
         self.keep_former_commits(at, now);
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
-        let plan = Plan::new(logs, &self.clusters, chain, to, generation);
+        let plan = self.plan(at, to, generation);
         let Some(Plan { mut switch, clusters, returned, gone, mut topics }) = plan else { return };
-        switch.is_in_fleet = self.fleet.is_some();
-        switch.copied = logs.copiers.wanted(switch.topics.iter().flatten().map(|(topic, _)| topic));
         let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
         let verdict = old.filter(|_| self.fleet.is_some()).map(|old| old.health.verdict());
         // A new process or leader does not know whether the cluster has settled.
@@ -88,6 +95,7 @@ impl Reconciler {
         // Another instance confirms the fence after this time, also with copies in flight.
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);
+        let prepared = logs.preparation.get();
         self.around.tasks.spawn(async move {
             let mut copied = std::pin::pin!(copied);
             // Late records in flight belong before the final ends.
@@ -124,15 +132,18 @@ impl Reconciler {
             switch.take_copied_ends(&before, &copied.known);
             (switch.settled, switch.has_overdue_copies) = (copied.settled, has_overdue_copies);
             report_passed_over(&switch, &before, &mut topics);
-            let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
-            let logs = logs.unwrap_or_else(|error| {
+            let logs = tokio::task::spawn_blocking(move || prepared.switched(&before, &switch)).await;
+            let (logs, taken) = logs.unwrap_or_else(|error| {
                 // Clients would wait for ever.
                 tracing::error!(
                     virtual_cluster = id.name(),
                     "the logs could not be made: {error}; consumers go on at the offsets of the active cluster"
                 );
-                Logs::default()
+                (Logs::default(), 0)
             });
+            if taken > 0 {
+                tracing::info!(virtual_cluster = id.name(), "the logs of {taken} idle topics were prepared");
+            }
             let made = SwitchedLogs { generation, clusters, logs, topics: topics.into(), returned };
             events.send(Event::LogsMade(id, Box::new(made)));
         });
