@@ -23,6 +23,8 @@ const WAIT_MS: u16 = 250;
 /// A lane with more partitions leaves the idle ones out of its fetches, until a poll of their ends shows records.
 const ALWAYS_FETCHED: usize = 100;
 const IDLE_AFTER: Duration = Duration::from_secs(30);
+/// The same for a partition that has had no record since it joined the lane.
+pub(super) const FIRST_IDLE_AFTER: Duration = Duration::from_secs(2);
 /// Time between two checks of the idle partitions, unless a topology changes.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// More bytes are packed on a thread of their own, so that no probe waits.
@@ -59,6 +61,7 @@ pub(super) struct Copying {
     /// The records before this offset may be so old that compaction has removed tombstones among them.
     pub(super) old_end: i64,
     pub(super) active_at: Now,
+    pub(super) idle_after: Duration,
     /// Answers may wait for it.
     pub(super) is_synchronous: bool,
 }
@@ -268,7 +271,7 @@ impl Lane {
             self.partitions.extend(idle.extract_if(.., |log, of| !is_copied(log, of)));
             idle.extend(
                 self.partitions
-                    .extract_if(.., |log, of| now >= of.active_at + IDLE_AFTER && is_copied(log, of)),
+                    .extract_if(.., |log, of| now >= of.active_at + of.idle_after && is_copied(log, of)),
             );
             self.checked.1 = now;
         }
@@ -403,7 +406,7 @@ impl Lane {
             Ok(offset) if offset == of.cursor.offset => {
                 let count = after.offset - offset;
                 of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
-                (of.cursor, of.active_at) = (after, self.link.now());
+                (of.cursor, of.active_at, of.idle_after) = (after, self.link.now(), IDLE_AFTER);
                 of.mark(&self.link, log);
                 self.link.advance(log, after);
             }

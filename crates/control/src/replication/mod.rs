@@ -161,17 +161,20 @@ impl Copier {
                 let _ = timeout(patience, synchronous::complete_ends(link, &mut ends)).await;
             }
             let mut settled = if is_answered { ends.clone() } else { LogOffsets::default() };
-            for (log @ (topic, index), partition) in link.partitions().iter() {
-                if let (None, Some(cursor)) = (ends.get(topic, *index), partition.cursor) {
-                    ends.set(topic, *index, cursor.offset);
-                }
+            for_topics(link, |topic, partitions| {
+                let read = ends.in_topic(topic);
+                let unread = partitions.iter().filter(move |(log, _)| read(log.1).is_none());
+                let cursors = Vec::from_iter(unread.filter_map(|(log, of)| Some((log.1, of.cursor?.offset))));
+                ends.set_all(topic, cursors);
                 // Without a jump, copies behind this end keep their numbers.
-                let has_no_fillers =
-                    patience.is_some() && link.covers(topic) && !link.is_transactional(topic);
-                if has_no_fillers && let Some(end) = link.end_of_copy(log, Some(partition)) {
-                    settled.set(topic, *index, ends.get(topic, *index).unwrap_or(end));
+                if patience.is_some() && link.covers(topic) && !link.is_transactional(topic) {
+                    for (log, partition) in partitions {
+                        if let Some(end) = link.end_of_copy(log, Some(partition)) {
+                            settled.set(topic, log.1, ends.get(topic, log.1).unwrap_or(end));
+                        }
+                    }
                 }
-            }
+            });
             CopiedEnds { known: ends, settled: Some(settled) }
         }
     }
@@ -182,13 +185,21 @@ fn idle_ends(link: &Link) -> LogOffsets {
     let mut idle = LogOffsets::default();
     if link.around.journal.is_none() && link.partitions().len() > MANY_PARTITIONS {
         let polled = link.target.cluster.ends.all();
-        for ((topic, index), of) in link.partitions().iter() {
-            if let Some(end) = of.idle_end(polled.get(topic, *index)) {
-                idle.set(topic, *index, end);
-            }
-        }
+        for_topics(link, |topic, partitions| {
+            let polled = polled.in_topic(topic);
+            idle.set_all(
+                topic,
+                partitions.iter().filter_map(|(log, of)| Some((log.1, of.idle_end(polled(log.1))?))),
+            );
+        });
     }
     idle
+}
+
+/// Visits each topic with its partitions. Clients wait meanwhile, so a name is looked up only once.
+fn for_topics(link: &Link, mut visit: impl FnMut(&Arc<str>, &[(&Log, &link::Partition)])) {
+    let all = link.partitions();
+    Vec::from_iter(&*all).chunk_by(|(a, _), (b, _)| a.0 == b.0).for_each(|of| visit(&of[0].0.0, of));
 }
 
 impl Drop for Copier {

@@ -6,7 +6,7 @@ mod resume;
 use super::{
     brokers::Brokers,
     commits,
-    lane::{Copying, Lanes},
+    lane::{Copying, FIRST_IDLE_AFTER, Lanes},
     link::{Change, Fault, Link, Owner, Partition, Request},
     topics::{SETTINGS_ROUND, Settings, Topics},
 };
@@ -305,6 +305,7 @@ impl Survey {
                         longest_lag: self.longest_lag(&key.0).filter(|_| is_whole),
                         old_end: if is_old { found.source.end } else { 0 },
                         active_at: link.now(),
+                        idle_after: FIRST_IDLE_AFTER,
                         is_synchronous: is_whole && link.covers(&key.0),
                     },
                 )?;

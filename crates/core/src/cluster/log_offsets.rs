@@ -20,16 +20,27 @@ impl LogOffsets {
 
     /// Sets the offset of a partition. The caller vouches for the index: lower ones take room too.
     pub fn set(&mut self, topic: &Arc<str>, partition: i32, offset: i64) {
-        let Ok(index) = usize::try_from(partition) else { return };
+        self.set_all(topic, [(partition, offset)]);
+    }
+
+    /// [`set`](Self::set) for many partitions of one topic.
+    pub fn set_all(&mut self, topic: &Arc<str>, offsets: impl IntoIterator<Item = (i32, i64)>) {
+        let mut offsets = offsets
+            .into_iter()
+            .filter_map(|(partition, offset)| Some((usize::try_from(partition).ok()?, offset)))
+            .peekable();
         let known = match self.topics.get_mut(topic) {
             Some(known) => known,
+            None if offsets.peek().is_none() => return,
             None => self.topics.entry(topic.clone()).or_default(),
         };
-        if known.len() <= index {
-            self.slots += index + 1 - known.len();
-            known.resize(index + 1, UNKNOWN);
+        for (index, offset) in offsets {
+            if known.len() <= index {
+                self.slots += index + 1 - known.len();
+                known.resize(index + 1, UNKNOWN);
+            }
+            known[index] = offset;
         }
-        known[index] = offset;
     }
 
     /// [`get`](Self::get) for many partitions of one topic.
