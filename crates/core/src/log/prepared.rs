@@ -15,14 +15,16 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Prepares the topics for which nothing has changed since this one was made.
+    /// Prepares the topics that have not been written to since this one was made.
     #[must_use]
     pub fn renewed(&self, before: Logs, switch: ChainSwitch) -> Self {
         // The real switch comes later, so its logs must not depend on that.
         let latest = ChainSwitch { generation: Generation::MAX, seconds: u32::MAX, ..switch.clone() };
         let mut after = Logs::default();
         for (topic, partitions) in switch.moved_topics(&before) {
-            if self.holds(&before, &switch, &topic) && !after.share(&self.after, &topic) {
+            let is_kept = self.holds(&before, &switch, &topic) && after.share(&self.after, &topic);
+            let ends = self.switch.polled.row(&topic);
+            if !is_kept && (ends.is_empty() || ends == switch.polled.row(&topic)) {
                 let logs = switch.topic(&before, &topic, partitions);
                 if logs == latest.topic(&before, &topic, partitions) {
                     after.set(topic, logs);
@@ -157,7 +159,7 @@ mod tests {
         written[11] = 2;
         let (logs, switch) = case(idle, 900);
         let taken = |rounds: &[_]| prepared(rounds).switched(&logs, &switch).1;
-        assert_eq!([taken(&[idle; 2]), taken(&[idle; 3])], [1, 1]);
+        assert_eq!([taken(&[idle]), taken(&[idle; 2]), taken(&[written, idle, idle])], [1; 3]);
         assert_eq!([taken(&[written, idle]), taken(&[written; 2])], [0, 0]);
     }
 

@@ -5,7 +5,7 @@ use pointsman_core::{Now, limits::MANY_PARTITIONS, log::Prepared};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
-/// The least time between two rounds. A topic that has not changed between them is idle.
+/// The least time between two rounds. A topic whose ends have not changed between them is idle.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The pause after a round is so many times its length, up to [`LONGEST_PAUSE`].
 const REST: u32 = 100;
@@ -31,7 +31,10 @@ impl Reconciler {
         let shared = logs.preparation.0.clone();
         let is_large =
             self.clusters.iter().any(|of| of.config.name == *active && of.partitions() > MANY_PARTITIONS);
-        let Some(to) = chain.machine.fallback(active).filter(|_| is_large) else {
+        // The logs of a switch that takes its target in depend on its generation.
+        let is_worth =
+            |to: &&Arc<str>| is_large && (logs.is_live(to) || chain.wants_copies() || chain.is_replicated());
+        let Some(to) = chain.machine.fallback(active).filter(is_worth) else {
             shared.send_replace((Arc::default(), now + INTERVAL));
             return None;
         };
