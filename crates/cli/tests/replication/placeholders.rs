@@ -13,6 +13,8 @@ use std::{
 };
 
 const GROUP: &str = "billing";
+/// More than a process can have in flight when it ends.
+const HEARTBEATS: usize = 3;
 
 fn delaying() -> World {
     World::with(2, |spec| ClusterSpec { initial_rebalance_delay: Duration::from_secs(3), ..spec })
@@ -49,15 +51,19 @@ fn at_heartbeats(world: &World, times: usize, action: Action) {
     world.clusters[SECONDARY].inject(Injected { api: ApiKey::HEARTBEAT.0, broker: None, times, action });
 }
 
-/// Counts the next heartbeats on the target. Only the placeholder sends any.
-fn count_heartbeats(world: &World, times: usize, count: Arc<AtomicUsize>) {
-    at_heartbeats(world, times, Action::Alter(Arc::new(move |_| _ = count.fetch_add(1, Ordering::Relaxed))));
+/// Counts the next [`HEARTBEATS`] on the target, and edits their answers. Only the placeholder sends any.
+fn count_heartbeats(world: &World, count: Arc<AtomicUsize>, edit: fn(&mut Struct)) {
+    let counted = move |answer: &mut Struct| {
+        count.fetch_add(1, Ordering::Relaxed);
+        edit(answer);
+    };
+    at_heartbeats(world, HEARTBEATS, Action::Alter(Arc::new(counted)));
 }
 
 fn until_it_has_stayed(world: &World) {
     let count = Arc::<AtomicUsize>::default();
-    count_heartbeats(world, 3, count.clone());
-    until_eq(|| count.load(Ordering::Relaxed), &3);
+    count_heartbeats(world, count.clone(), |_| {});
+    until_eq(|| count.load(Ordering::Relaxed), &HEARTBEATS);
 }
 
 /// Returns a member of a group that has its placeholder.
@@ -130,9 +136,10 @@ fn the_next_process_takes_a_placeholder_over() {
     switch(&world);
 
     let count = Arc::<AtomicUsize>::default();
-    world.restart(|world| count_heartbeats(world, 1, count.clone()));
+    // On a slow machine it has expired by then, so the answers say that it has not.
+    world.restart(|world| count_heartbeats(world, count.clone(), |answer| *answer = Struct::new()));
 
-    until_eq(|| count.load(Ordering::Relaxed), &1);
+    until_eq(|| count.load(Ordering::Relaxed), &HEARTBEATS);
 }
 
 #[test]
