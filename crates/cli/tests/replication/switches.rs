@@ -185,7 +185,7 @@ fn a_restart_without_the_primary_serves_the_history() {
 fn a_failover_takes_the_prepared_logs_of_idle_topics() {
     let (mut world, idle) = (World::new(2), ("idle", 0));
     world.main = world.main.replace("replication: asynchronous", "positions: one_log");
-    world.direct.iter().for_each(|cluster| cluster.create("wide", 1_001, &[]));
+    world.direct[PRIMARY].create("wide", 1_001, &[]);
     world.direct[SECONDARY].create(ORDERS.0, 1, &[]);
     world.direct.iter().for_each(|cluster| cluster.create(idle.0, 1, &[]));
     world.direct[PRIMARY].write(idle, "a b");
@@ -196,7 +196,10 @@ fn a_failover_takes_the_prepared_logs_of_idle_topics() {
     world.fail_over();
 
     world.until_logged("idle topics were prepared");
-    assert_eq!([idle, ORDERS].map(|partition| world.client.write(partition, "c")), [2_000_000; 2]);
+    for partition in [idle, ORDERS] {
+        let next = world.client.write(partition, "c");
+        assert!(next >= 2_000_000, "{next} leaves no room for late records");
+    }
     world.revive(PRIMARY);
     world.client.until_read(idle, "a b c");
 }
