@@ -74,7 +74,8 @@ fn watch() {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     #[test]
     fn new_memory_counts_as_page_faults() {

@@ -13,7 +13,7 @@ mod switched;
 pub(crate) use switched::SwitchedLogs;
 
 use super::copies::Copies;
-use crate::{jobs::placeholders::Forming, reconcile::one_log::Preparation};
+use crate::jobs::placeholders::Forming;
 use kept::Kept;
 use late::LateRecords;
 use mirroring::Mirroring;
@@ -24,7 +24,8 @@ use pointsman_core::{
     groups::members::Members,
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
     log::{
-        Back, ClusterId, Clusters, Log, Logs, Outage, Passed, SavedLogs, Tails, Topics, synchronous::InSync,
+        Back, ClusterId, Clusters, Log, Logs, Outage, Passed, Prepared, SavedLogs, Tails, Topics,
+        synchronous::InSync,
     },
     observe::status::Uncopied,
     snapshot::{OneLog, Term},
@@ -103,7 +104,8 @@ pub(crate) struct ChainLogs {
     joined_check: Now,
     /// The placeholders of the last planned switch.
     pub(super) forming: Option<Forming>,
-    pub(super) preparation: Preparation,
+    /// What is prepared of the next failover, and when that is renewed.
+    pub(super) preparation: watch::Sender<(Arc<Prepared>, Now)>,
     /// The move that is changing these logs.
     pub(super) moving: Option<Move>,
     /// When the last fence began, and the reads of the old cluster's ends then.
@@ -167,7 +169,7 @@ impl ChainLogs {
             awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
             forming: None,
-            preparation: Preparation::default(),
+            preparation: watch::Sender::default(),
             moving: None,
             fenced: (now, 0),
             awaited_until: Now::ZERO,

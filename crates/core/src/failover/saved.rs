@@ -30,8 +30,20 @@ pub struct Saved {
     pub phases: Option<Box<Phases>>,
     /// Those of the last planned switch, while they are in their groups. The machine does not use them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub placeholders: crate::groups::members::SavedPlaceholders,
+    pub placeholders: SavedPlaceholders,
 }
+
+/// A member without topics, in one generation of its group.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Placeholder {
+    /// Its member id.
+    pub member: String,
+    /// The only generation that it takes part in.
+    pub generation: i32,
+}
+
+/// Placeholders with their cluster and group, for the state store.
+pub type SavedPlaceholders = Vec<((Arc<str>, Box<str>), Placeholder)>;
 
 /// What a follower needs beyond what a restart needs. It has no times, because instances share no clock.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -24,6 +24,7 @@ mod sharing;
 mod tests;
 
 use super::reported::{Positions, Reported};
+pub use crate::failover::Placeholder;
 use crate::{
     Now,
     fleet::{facts::Journal, lockstep::Outlet},
@@ -35,7 +36,6 @@ use crate::{
 use life::Member;
 pub(crate) use life::{Join, Standing, Step};
 pub(crate) use owners::Round;
-pub use placeholders::{Placeholder, SavedPlaceholders};
 use pointsman_wire::ApiKey;
 use std::{
     collections::HashMap,

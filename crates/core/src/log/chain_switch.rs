@@ -1,6 +1,6 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
-use super::{ClusterId, Generation, Log, Logs, OPEN, Prepared, Rest, Returned, Switch, switch::WATCHED};
+use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, switch::WATCHED};
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -70,14 +70,6 @@ pub struct Back {
     pub passed: LogOffsets,
     /// Where its logs ended when it came back. What stands behind that was written since, perhaps in the place of lost records.
     pub kept: LogOffsets,
-}
-
-impl Logs {
-    /// The logs after a switch. Topics that only other clusters than `from` have stay as they are there.
-    #[must_use]
-    pub fn switched(&self, by: &ChainSwitch) -> Self {
-        Prepared::default().switched(self, by).0
-    }
 }
 
 impl ChainSwitch {

@@ -1,8 +1,8 @@
 //! The logs of all partitions of a chain.
 
-use super::{Log, saved::text};
+use super::Log;
 use rpds::HashTrieMapSync;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 use std::{
     fmt,
     sync::{Arc, OnceLock},
@@ -88,4 +88,15 @@ impl Logs {
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<[Log]>)> {
         self.0.iter().map(|(topic, of)| (topic, &of.logs))
     }
+}
+
+fn text(logs: &[Log]) -> Box<RawValue> {
+    let mut text = String::new();
+    for log in logs {
+        log.write_text(&mut text);
+        text.push(',');
+    }
+    text.pop();
+    // Every string can be written as JSON.
+    to_raw_value(&text).unwrap_or_default()
 }

@@ -14,6 +14,14 @@ pub struct Prepared {
     after: Logs,
 }
 
+impl Logs {
+    /// The logs after a switch. Topics that only other clusters than `from` have stay as they are there.
+    #[must_use]
+    pub fn switched(&self, by: &ChainSwitch) -> Self {
+        Prepared::default().switched(self, by).0
+    }
+}
+
 impl Prepared {
     /// Prepares the topics that have not been written to since this one was made.
     #[must_use]

@@ -3,7 +3,6 @@
 use super::{ClusterId, Clusters, Log, Logs, Topics, synchronous::InSync};
 use crate::cluster::LogOffsets;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
-use serde_json::value::{RawValue, to_raw_value};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -66,17 +65,6 @@ impl Serialize for Logs {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.texts())
     }
-}
-
-pub(super) fn text(logs: &[Log]) -> Box<RawValue> {
-    let mut text = String::new();
-    for log in logs {
-        log.write_text(&mut text);
-        text.push(',');
-    }
-    text.pop();
-    // Every string can be written as JSON.
-    to_raw_value(&text).unwrap_or_default()
 }
 
 impl<'de> Deserialize<'de> for Logs {

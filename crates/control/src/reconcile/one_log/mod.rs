@@ -18,7 +18,6 @@ use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,
 };
-pub(super) use preparation::Preparation;
 pub(super) use replica::copies_caught_up;
 pub(super) use start::restore;
 

@@ -1,9 +1,8 @@
-//! Keeps the next failover of a large chain [prepared](Prepared), so that clients wait only for the logs of topics in use.
+//! Keeps the next failover of a large chain [prepared](pointsman_core::log::Prepared), so that clients wait only for the logs of topics in use.
 
 use super::super::reconciler::Reconciler;
-use pointsman_core::{Now, limits::MANY_PARTITIONS, log::Prepared};
+use pointsman_core::{Now, limits::MANY_PARTITIONS};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::watch;
 
 /// The least time between two rounds. A topic whose ends have not changed between them is idle.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -11,24 +10,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const REST: u32 = 100;
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// The result of the last round, and when the next one is due.
-#[derive(Default)]
-pub(in super::super) struct Preparation(watch::Sender<(Arc<Prepared>, Now)>);
-
-impl Preparation {
-    pub(super) fn get(&self) -> Arc<Prepared> {
-        self.0.borrow().0.clone()
-    }
-}
-
 impl Reconciler {
     /// Begins a round if one is due. `None`: it has not.
     pub(super) fn prepare_failover(&self, at: usize, now: Now) -> Option<()> {
         let chain = &self.chains[at];
         let logs =
-            chain.one_log.as_ref().filter(|of| !of.is_switching() && now >= of.preparation.0.borrow().1)?;
+            chain.one_log.as_ref().filter(|of| !of.is_switching() && now >= of.preparation.borrow().1)?;
         let active = chain.machine.active().filter(|active| logs.is_on(active))?;
-        let shared = logs.preparation.0.clone();
+        let shared = logs.preparation.clone();
         let is_large =
             self.clusters.iter().any(|of| of.config.name == *active && of.partitions() > MANY_PARTITIONS);
         // The logs of a switch that takes its target in depend on its generation.
@@ -45,7 +34,7 @@ impl Reconciler {
         switch.settled = logs.copiers.to(to).map(|_| ends.clone());
         switch.table_ends = switch.returns_tables(&before).then(|| ends.clone());
         shared.send_modify(|(_, due)| *due = Now::MAX);
-        let (last, clock, id) = (logs.preparation.get(), self.around.clock, chain.id.clone());
+        let (last, clock, id) = (shared.borrow().0.clone(), self.around.clock, chain.id.clone());
         self.around.tasks.tracker.spawn_blocking(move || {
             let (next, end) = (last.renewed(before, switch), clock.now());
             let (topics, pause) = (next.topics(), end.saturating_sub(now) * REST);

@@ -4,23 +4,12 @@
 use super::{Key, Members, Table};
 use crate::{
     Now,
+    failover::{Placeholder, SavedPlaceholders},
     fleet::facts::Fact,
     limits::{PLACEHOLDER_SESSION, PLACEHOLDERS},
 };
 use pointsman_wire::Struct;
 use std::{collections::BTreeMap, sync::Arc};
-
-/// A member without topics, in one generation of its group.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Placeholder {
-    /// Its member id.
-    pub member: String,
-    /// The only generation that it takes part in.
-    pub generation: i32,
-}
-
-/// Placeholders with their cluster and group, for the state store.
-pub type SavedPlaceholders = Vec<(Key, Placeholder)>;
 
 #[derive(Debug, Default)]
 pub(super) struct Placeholders {
