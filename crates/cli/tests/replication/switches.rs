@@ -196,10 +196,7 @@ fn a_failover_takes_the_prepared_logs_of_idle_topics() {
     world.fail_over();
 
     world.until_logged("idle topics were prepared");
-    for partition in [idle, ORDERS] {
-        let next = world.client.write(partition, "c");
-        assert!(next >= 2_000_000, "{next} leaves no room for late records");
-    }
+    assert_eq!([idle, ORDERS].map(|partition| world.client.write(partition, "c")), [2_000_000; 2]);
     world.revive(PRIMARY);
     world.client.until_read(idle, "a b c");
 }

@@ -181,7 +181,9 @@ mod tests {
                 let mut real = expected;
                 real[at] = choice;
                 let (logs, switch) = case(real, 900);
-                prop_assert_eq!(prepared.switched(&logs, &switch).0, logs.switched(&switch), "{:?}", real);
+                for of in [&prepared, &prepared.renewed(logs.clone(), switch.clone())] {
+                    prop_assert_eq!(of.switched(&logs, &switch).0, logs.switched(&switch), "{:?}", real);
+                }
             }
         }
     }
