@@ -228,7 +228,7 @@ impl Placeholders {
         }
     }
 
-    /// Asks one broker after another.
+    /// Asks one broker after another, for as long as a placeholder lasts without a heartbeat.
     async fn coordinator(&self, cluster: &Cluster, group: &str) -> Result<Coordinator, CallError> {
         let (begun, mut turn) = (Instant::now(), 0);
         loop {
@@ -239,7 +239,9 @@ impl Placeholders {
                 if node == asked { Ok(broker) } else { self.open(cluster, node).await }
             };
             match attempt.await {
-                Err(error) if !is_denied(&error) && begun.elapsed() < STEP => sleep(HEARTBEAT).await,
+                Err(error) if !is_denied(&error) && begun.elapsed() < PLACEHOLDER_SESSION => {
+                    sleep(HEARTBEAT).await;
+                }
                 found => return Ok(Coordinator(found?, group.into())),
             }
             turn += 1;
