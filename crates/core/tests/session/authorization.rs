@@ -4,6 +4,7 @@ use crate::{
     bodies::{code, errors, fetch, good, metadata, newest, places, produce},
     harness::Rig,
     produce_stream::{feed, frame, left},
+    producer_ids::{produce_records, sound},
     split::{assert_linear, processor_time},
 };
 use pointsman_core::{
@@ -153,7 +154,6 @@ fn topics_that_a_client_may_not_see_are_in_no_metadata() {
     assert_eq!(names(&rig.reply()), expected.map(|(name, code)| (name.to_owned(), code)));
 }
 
-/// A session holds partitions that were judged when it began.
 #[test]
 fn a_right_that_was_used_gives_no_other_and_ends_with_its_acl() {
     let [orders, lines] = &["orders", "lines"].map(|topic| [(topic, &[0][..])]);
@@ -167,6 +167,8 @@ fn a_right_that_was_used_gives_no_other_and_ends_with_its_acl() {
         assert_eq!(errors(1, &rig.reply()), [code("orders", 0, TOPIC_REFUSED)]);
         rig.ask(0, 9, &produce(lines, -1, None));
         assert_eq!(errors(0, &rig.reply()), [code("lines", 0, TOPIC_REFUSED)]);
+        rig.ask(0, 9, &produce_records(orders, &sound(5, 0, 16, 50)).with("TransactionalId", "tx"));
+        assert_eq!(errors(0, &rig.reply()), [code("orders", 0, 53)]);
     }
 
     rig.acls().store([].into());
@@ -175,6 +177,7 @@ fn a_right_that_was_used_gives_no_other_and_ends_with_its_acl() {
     assert_eq!(errors(0, &rig.reply()), [code("orders", 0, TOPIC_REFUSED)]);
 }
 
+/// A session holds partitions that were judged when it began.
 #[test]
 fn acls_that_change_count_for_open_fetch_sessions() {
     let in_session = |places, epoch| fetch(places).with("SessionId", 77).with("SessionEpoch", epoch);
@@ -299,8 +302,8 @@ fn a_stranger_to_a_transaction_sets_nothing_off() {
     rig.answer(&sent, &Struct::new().with("ProducerId", 5).with("ProducerEpoch", 0));
     let id = rig.reply().int("ProducerId");
     rig.switch();
-    let batch = crate::producer_ids::sound(id, 0, 16, 50);
-    let records = crate::producer_ids::produce_records(&[("orders", &[1])], &batch);
+    let batch = sound(id, 0, 16, 50);
+    let records = produce_records(&[("orders", &[1])], &batch);
     rig.ask(0, 9, &records.with("TransactionalId", "mine"));
     assert_eq!(errors(0, &rig.reply()), [code("orders", 1, 53)]);
     assert!(rig.sent().is_empty());

@@ -25,6 +25,31 @@ fn a_request_for_one_chain_passes_as_it_is() {
 }
 
 #[test]
+fn a_produce_finds_the_same_chains_with_and_without_the_schema_tables() {
+    let topics = ["apples", "apricots", "bananas", "cherries"];
+    for (first, second) in topics.into_iter().flat_map(|first| topics.map(|second| (first, second))) {
+        for acks in [-1, 0] {
+            // Only the later version has the short way.
+            let [general, short] = [8, 9].map(|version| {
+                let mut rig = mesh();
+                rig.ask(0, version, &produce(&[(first, &[0]), (second, &[1])], acks, None));
+                let sent = rig.sent();
+                sent.iter().filter(|_| acks != 0).for_each(|sent| rig.answer(sent, &good(sent)));
+                // Its answer would wait behind one that is still expected.
+                rig.ask(18, 0, &Struct::new());
+                (
+                    places(&sent),
+                    Vec::from_iter(sent.iter().map(named)),
+                    rig.replies().len(),
+                    rig.close.is_some(),
+                )
+            });
+            assert_eq!(general, short, "{first} and {second} with acks={acks}");
+        }
+    }
+}
+
+#[test]
 fn a_request_over_several_chains_is_split_and_merged_in_its_own_order() {
     const PLACES: &[(&str, &[i32])] = &[("bananas", &[0]), ("apples", &[0, 1]), ("apricots", &[0])];
     for (key, version, field, body) in [
