@@ -6,10 +6,12 @@ mod kept;
 mod late;
 mod mirroring;
 mod places;
+mod preparation;
 mod readers;
 mod shared;
 mod switched;
 
+pub(crate) use preparation::Preparation;
 pub(crate) use switched::SwitchedLogs;
 
 use super::copies::Copies;
@@ -24,8 +26,7 @@ use pointsman_core::{
     groups::members::Members,
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
     log::{
-        Back, ClusterId, Clusters, Log, Logs, Outage, Passed, Prepared, SavedLogs, Tails, Topics,
-        synchronous::InSync,
+        Back, ClusterId, Clusters, Log, Logs, Outage, Passed, SavedLogs, Tails, Topics, synchronous::InSync,
     },
     observe::status::Uncopied,
     snapshot::{OneLog, Term},
@@ -104,8 +105,7 @@ pub(crate) struct ChainLogs {
     joined_check: Now,
     /// The placeholders of the last planned switch.
     pub(super) forming: Option<Forming>,
-    /// What is prepared of the next failover, and when that is renewed.
-    pub(super) preparation: watch::Sender<(Arc<Prepared>, Now)>,
+    pub(super) preparation: watch::Sender<Preparation>,
     /// The move that is changing these logs.
     pub(super) moving: Option<Move>,
     /// When the last fence began, and the reads of the old cluster's ends then.

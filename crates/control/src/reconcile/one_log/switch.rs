@@ -95,7 +95,7 @@ impl Reconciler {
         // Another instance confirms the fence after this time, also with copies in flight.
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);
-        let prepared = logs.preparation.borrow().0.clone();
+        let prepared = logs.preparation.borrow().logs.clone();
         self.around.tasks.spawn(async move {
             let mut copied = std::pin::pin!(copied);
             // Late records in flight belong before the final ends.
