@@ -75,8 +75,9 @@ pub(super) fn pause(stage: &mut Stage, active: usize, fail: impl FnOnce(&mut Sta
     let wait_records = |stage: &Stage, on| stage.wait_end(on, TOPIC, stage.end(on, TOPIC)? + RECORDS);
     wait_records(stage, active)?;
     fail(stage);
-    stage.wait_active(1 - active)?;
     wait_records(stage, 1 - active)?;
     stage.jobs.stop(&producer)?;
+    // Not before: the status of many partitions would take CPU time from the failover.
+    stage.wait_active(1 - active)?;
     Ok(stage.jobs.finish::<f64>(&producer)? * 1e3)
 }

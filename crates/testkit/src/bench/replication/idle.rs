@@ -19,7 +19,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(30);
 pub(super) fn configure(spec: &mut ClusterSpec) {
     let properties = [("log.index.size.max.bytes", "4096"), ("broker.session.timeout.ms", "60000")];
     spec.properties = properties.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
-    spec.jvm_args.push("-Xmx2g".to_owned());
+    // A heap that grows needs full collections, which would count as pauses.
+    spec.jvm_args.extend(["-Xms2g", "-Xmx2g", "-Xmn192m", "-XX:MetaspaceSize=256m"].map(str::to_owned));
 }
 
 pub(super) fn play(stage: &mut Stage, options: &Options, figures: &mut Vec<Figure>) -> Result<(), String> {
