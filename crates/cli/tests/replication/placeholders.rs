@@ -164,20 +164,6 @@ fn a_placeholder_outlasts_its_connection() {
 }
 
 #[test]
-fn a_placeholder_repeats_what_its_broker_does_not_answer() {
-    let world = delaying().start();
-    switch(&world);
-
-    let api = ApiKey::FIND_COORDINATOR.0;
-    world.clusters[SECONDARY].inject(Injected { api, broker: None, times: 1, action: Action::Drop });
-    at_heartbeats(&world, 1, Action::Drop);
-    let count = Arc::<AtomicUsize>::default();
-    count_heartbeats(&world, count.clone(), |_| {});
-
-    until_eq(|| count.load(Ordering::Relaxed) > 0, &true);
-}
-
-#[test]
 fn while_transactions_end_commits_are_copied_and_resets_are_refused() {
     let world = delaying().start();
     let member = run_group(&world, "range");

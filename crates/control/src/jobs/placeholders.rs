@@ -33,7 +33,7 @@ use tokio_util::{
 const DELAY_KEY: &str = "group.initial.rebalance.delay.ms";
 /// Kafka's default. An inherited placeholder assumes it, because its first heartbeat cannot wait.
 const DEFAULT_DELAY: Duration = Duration::from_secs(3);
-/// Deadline of a step that no broker delays. It leaves half of a placeholder's session for another attempt.
+/// Deadline of a step that no broker delays.
 const STEP: Duration = Duration::from_secs(3);
 /// No placeholder stays longer, whatever its broker does.
 const LIFE: Duration = Duration::from_secs(120);
@@ -100,7 +100,8 @@ impl Placeholders {
         let inherited = inherited.into_iter().map(|(group, placeholder)| (group, Some(placeholder)));
         tasks.spawn(this.clone().run(inherited.collect(), task.clone()));
         tasks.spawn(Box::pin(async move {
-            match in_time(this.delay()).await {
+            let delay = timeout(STEP, this.delay()).await;
+            match delay.unwrap_or_else(|_| Err(CallError::Unanswered("no answer in time".into()))) {
                 Ok(delay) if FORM_DELAYS.contains(&delay) => {
                     this.run(groups.into_iter().map(|group| (group, None)).collect(), Task { delay, ..task })
                         .await;
@@ -197,11 +198,11 @@ impl Placeholders {
         let (group, mut has_changed, mut renewed) = (target.1.clone(), false, Instant::now());
         let (mut joined, mut last_join) = (0, Instant::now());
         loop {
-            match in_time(target.admin().heartbeat(&group, own)).await? {
+            match target.admin().heartbeat(&group, own).await? {
                 0 if has_changed || task.ended.is_cancelled() => return Ok(()),
                 0 => has_changed = moving.has_changed().await,
                 REBALANCE_IN_PROGRESS => {
-                    let found = in_time(target.describe()).await?;
+                    let found = target.describe().await?;
                     if found.members.len() > joined {
                         (joined, last_join) = (found.members.len(), Instant::now());
                     }
@@ -237,7 +238,7 @@ impl Placeholders {
                 let node = Admin::Broker(&mut broker).coordinator(group).await?;
                 if node == asked { Ok(broker) } else { self.open(cluster, node).await }
             };
-            match in_time(attempt).await {
+            match attempt.await {
                 Err(error) if !is_denied(&error) && begun.elapsed() < PLACEHOLDER_SESSION => {
                     sleep(HEARTBEAT).await;
                 }
@@ -263,10 +264,6 @@ fn listed(cluster: &Cluster, turn: usize) -> i32 {
     topology.brokers.iter().filter(|(_, of)| of.listed).cycle().nth(turn).map_or(-1, |(node, _)| *node)
 }
 
-async fn in_time<T>(step: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
-    timeout(STEP, step).await.unwrap_or_else(|_| Err(CallError::Unanswered("no answer in time".into())))
-}
-
 fn is_denied(error: &CallError) -> bool {
     matches!(error, CallError::Code { code: GROUP_AUTHORIZATION_FAILED, .. })
 }
@@ -287,7 +284,7 @@ impl Moving {
     /// Describes it again. A coordinator that fails is not asked any more: its cluster may be lost, and then the members still come.
     async fn has_changed(&mut self) -> bool {
         let Some((mut source, group)) = self.source.take().zip(self.group.as_mut()) else { return false };
-        let Ok(now) = in_time(source.describe()).await else { return false };
+        let Ok(Ok(now)) = timeout(STEP, source.describe()).await else { return false };
         self.source = Some(source);
         // Without its assignor a member could not join at all.
         if now.state != "Stable" || now.assignor != group.assignor {
