@@ -23,8 +23,8 @@ use tokio::{
 };
 use uuid::Uuid;
 
-/// A cluster skips one tick for each time that it has this many topics.
-const TOPICS_PER_TICK: usize = 200;
+/// A cluster skips one tick for each time that it has this many partitions.
+const PARTITIONS_PER_TICK: usize = 200;
 
 /// How long a restarted broker waits for the quorum.
 const PATIENCE: Duration = Duration::from_secs(24 * 3600);
@@ -391,15 +391,15 @@ fn named(address: SocketAddr, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{address}: {error}"))
 }
 
+/// Late ticks are not made up for: on a busy machine they would leave no time for requests.
 async fn tick(shared: Arc<Shared>) {
-    let mut interval = tokio::time::interval(shared.lock().spec.tick);
+    let pause = shared.lock().spec.tick;
     loop {
-        interval.tick().await;
         shared.change(|world| world.tick(Instant::now()));
         // A tick visits every partition, so a large cluster would do nothing else.
-        let skipped = shared.lock().image.topics.len() / TOPICS_PER_TICK;
-        for _ in 0..skipped {
-            interval.tick().await;
+        let partitions: usize = shared.lock().image.topics.values().map(|of| of.partitions.len()).sum();
+        for _ in 0..=partitions / PARTITIONS_PER_TICK {
+            tokio::time::sleep(pause).await;
         }
     }
 }
