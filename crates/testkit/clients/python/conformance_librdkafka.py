@@ -357,10 +357,13 @@ class Member(Members):
 
 
 def share(members, each):
-    eventually(f"shares {each}", lambda: [len(m.assigned) for m in members] == each)
+    found = seen("shares", lambda: [len(m.assigned) for m in members], each)
+    if found != each:
+        raise TimeoutError(f"shares {found}, not {each}")
 
 
-CONSUMER = {"group.protocol": "consumer"}
+# A member whose heartbeat has timed out can miss a revocation, and keeps its partitions for this interval.
+CONSUMER = {"group.protocol": "consumer", "max.poll.interval.ms": LIMIT * 1000 // 4}
 
 
 @suite.case
@@ -588,7 +591,7 @@ class NextMember(Members):
 
     def __init__(self, name, group):
         self.assigned = set()
-        self.consumer = consumer(**{"group.id": group, "group.protocol": "consumer"})
+        self.consumer = consumer(**{"group.id": group, **CONSUMER})
         self.consumer.subscribe([name])
         super().__init__(self._poll, self.consumer.close)
         self.start()
@@ -603,7 +606,7 @@ def kip848_resume(facts):
     name, group = topic("kip848-resume"), suite.name("kip848-resume")
     fill(name, 10)
     for when in ["first", "second"]:
-        one = consumer(**{"group.id": group, "group.protocol": "consumer"})
+        one = consumer(**{"group.id": group, **CONSUMER})
         one.subscribe([name])
         records = take(one, 5)
         facts[when] = [m.offset() for m in records]
