@@ -164,6 +164,29 @@ fn a_placeholder_outlasts_its_connection() {
 }
 
 #[test]
+fn a_placeholder_outlasts_a_heartbeat_without_an_answer() {
+    let world = delaying().start();
+    switch(&world);
+
+    at_heartbeats(&world, 1, Action::Drop);
+
+    joins_together(&world);
+}
+
+#[test]
+fn a_placeholder_outlasts_a_lookup_without_an_answer() {
+    let world = delaying().start();
+    switch(&world);
+
+    let api = ApiKey::FIND_COORDINATOR.0;
+    world.clusters[SECONDARY].inject(Injected { api, broker: None, times: 1, action: Action::Drop });
+    at_heartbeats(&world, 1, Action::Close);
+    until_it_has_stayed(&world);
+
+    joins_together(&world);
+}
+
+#[test]
 fn while_transactions_end_commits_are_copied_and_resets_are_refused() {
     let world = delaying().start();
     let member = run_group(&world, "range");

@@ -3,21 +3,18 @@
 //! A broker delays the first rebalance of an empty group. A member without topics takes that delay, while the real ones still read. It never
 //! joins again, so their rebalance waits until it leaves.
 
+mod coordinator;
+
 use crate::{
-    kafka::{
-        Admin, CallError, Connection,
-        admin::groups::{Group, Protocol},
-    },
+    kafka::{Admin, CallError, admin::groups::Group},
     tasks::Tasks,
 };
+use coordinator::{Brokers, Coordinator, STEP, Seen, is_denied, within};
 use pointsman_core::{
     Now,
     cluster::Cluster,
     groups::members::{Members, Placeholder},
-    limits::{FORM_DELAYS, FORM_WAIT, PLACEHOLDER_SESSION},
-    support::error::{
-        COORDINATOR_LOAD_IN_PROGRESS, GROUP_AUTHORIZATION_FAILED, NOT_COORDINATOR, REBALANCE_IN_PROGRESS,
-    },
+    limits::{FORM_DELAYS, PLACEHOLDER_SESSION},
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -33,8 +30,6 @@ use tokio_util::{
 const DELAY_KEY: &str = "group.initial.rebalance.delay.ms";
 /// Kafka's default. An inherited placeholder assumes it, because its first heartbeat cannot wait.
 const DEFAULT_DELAY: Duration = Duration::from_secs(3);
-/// Deadline of a step that no broker delays.
-const STEP: Duration = Duration::from_secs(3);
 /// No placeholder stays longer, whatever its broker does.
 const LIFE: Duration = Duration::from_secs(120);
 const HEARTBEAT: Duration = Duration::from_millis(100);
@@ -71,9 +66,6 @@ struct Task {
     delay: Duration,
 }
 
-/// A connection to the coordinator of a group.
-struct Coordinator(Connection, String);
-
 /// A group as its source has described it last. That of an inherited placeholder is unknown, because members may have left it.
 #[derive(Default)]
 struct Moving {
@@ -100,8 +92,7 @@ impl Placeholders {
         let inherited = inherited.into_iter().map(|(group, placeholder)| (group, Some(placeholder)));
         tasks.spawn(this.clone().run(inherited.collect(), task.clone()));
         tasks.spawn(Box::pin(async move {
-            let delay = timeout(STEP, this.delay()).await;
-            match delay.unwrap_or_else(|_| Err(CallError::Unanswered("no answer in time".into()))) {
+            match within(STEP, this.delay()).await {
                 Ok(delay) if FORM_DELAYS.contains(&delay) => {
                     this.run(groups.into_iter().map(|group| (group, None)).collect(), Task { delay, ..task })
                         .await;
@@ -131,8 +122,9 @@ impl Placeholders {
     }
 
     async fn delay(&self) -> Result<Duration, CallError> {
-        let node = listed(&self.target, 0);
-        let mut broker = self.open(&self.target, node).await?;
+        let brokers = self.brokers(&self.target);
+        let node = brokers.listed_after(None);
+        let mut broker = brokers.open(node).await?;
         let millis = Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await?;
         let hidden = || format!("{DELAY_KEY} is not shown; that needs DescribeConfigs on the cluster");
         millis
@@ -147,7 +139,7 @@ impl Placeholders {
         inherited: Option<Placeholder>,
         mut task: Task,
     ) -> Result<(), CallError> {
-        let mut target = self.coordinator(&self.target, group).await?;
+        let mut target = self.brokers(&self.target).coordinator(group, None).await?;
         let joined = match inherited {
             Some(own) => Some((own, Moving::default())),
             None => self.join(&mut target, &task).await?,
@@ -155,12 +147,8 @@ impl Placeholders {
         let Some((own, mut moving)) = joined else { return Ok(()) };
         self.members.set_placeholder(&self.target.name, group, Some(own.clone()));
         drop(task.joining.take());
-        // If it just expired, members that have joined by then would get partitions without any delay.
-        while self.stay(&mut target, &mut moving, &own, &task).await.is_err() {
-            sleep(HEARTBEAT).await;
-            target = self.coordinator(&self.target, group).await?;
-        }
-        let left = target.admin().leave(group, &own.member).await;
+        self.stay(&mut target, &mut moving, &own, &task).await?;
+        let left = within(STEP, target.admin().leave(group, &own.member)).await;
         self.members.set_placeholder(&self.target.name, group, None);
         left
     }
@@ -171,7 +159,7 @@ impl Placeholders {
         target: &mut Coordinator,
         task: &Task,
     ) -> Result<Option<(Placeholder, Moving)>, CallError> {
-        let mut source = self.coordinator(&self.source, &target.1).await?;
+        let mut source = self.brokers(&self.source).coordinator(&target.group, None).await?;
         let (group, found) = tokio::try_join!(source.describe(), target.describe())?;
         match &found.members[..] {
             [] => {}
@@ -195,16 +183,17 @@ impl Placeholders {
         own: &Placeholder,
         task: &Task,
     ) -> Result<(), CallError> {
-        let (group, mut has_changed, mut renewed) = (target.1.clone(), false, Instant::now());
-        let (mut joined, mut last_join) = (0, Instant::now());
+        let (group, mut has_changed, mut renewed) = (target.group.clone(), false, Instant::now());
+        let (mut joined, mut last_join) = (None, Instant::now());
         loop {
-            match target.admin().heartbeat(&group, own).await? {
-                0 if has_changed || task.ended.is_cancelled() => return Ok(()),
-                0 => has_changed = moving.has_changed().await,
-                REBALANCE_IN_PROGRESS => {
-                    let found = target.describe().await?;
-                    if found.members.len() > joined {
-                        (joined, last_join) = (found.members.len(), Instant::now());
+            match target.heartbeat(own).await {
+                Ok(Seen::Stable) if has_changed || task.ended.is_cancelled() => return Ok(()),
+                Ok(Seen::Stable) => has_changed = moving.has_changed().await,
+                Ok(Seen::Rebalancing(found)) => {
+                    // At another coordinator all members join again.
+                    let now = Some((target.node, found.members.len()));
+                    if now != joined {
+                        (joined, last_join) = (now, Instant::now());
                     }
                     // A broker waits for a further member between one and two delays.
                     let delays = match moving.group.as_ref().is_some_and(|moving| has_all(&found, moving)) {
@@ -215,10 +204,9 @@ impl Placeholders {
                         return Ok(());
                     }
                 }
-                COORDINATOR_LOAD_IN_PROGRESS..=NOT_COORDINATOR => {
-                    return Err(CallError::Unanswered("the coordinator has moved".into()));
-                }
-                _ => return Ok(()),
+                Ok(Seen::Gone) => return Ok(()),
+                // If it just expired, members that have joined by then would get partitions without any delay.
+                Err(_) => *target = self.brokers(&self.target).coordinator(&group, Some(target.node)).await?,
             }
             if renewed.elapsed() >= PLACEHOLDER_SESSION / 3 {
                 self.members.set_placeholder(&self.target.name, &group, Some(own.clone()));
@@ -228,55 +216,8 @@ impl Placeholders {
         }
     }
 
-    /// Asks one broker after another, for as long as a placeholder lasts without a heartbeat.
-    async fn coordinator(&self, cluster: &Cluster, group: &str) -> Result<Coordinator, CallError> {
-        let (begun, mut turn) = (Instant::now(), 0);
-        loop {
-            let attempt = async {
-                let asked = listed(cluster, turn);
-                let mut broker = self.open(cluster, asked).await?;
-                let node = Admin::Broker(&mut broker).coordinator(group).await?;
-                if node == asked { Ok(broker) } else { self.open(cluster, node).await }
-            };
-            match attempt.await {
-                Err(error) if !is_denied(&error) && begun.elapsed() < PLACEHOLDER_SESSION => {
-                    sleep(HEARTBEAT).await;
-                }
-                found => return Ok(Coordinator(found?, group.into())),
-            }
-            turn += 1;
-        }
-    }
-
-    async fn open(&self, cluster: &Cluster, node: i32) -> Result<Connection, CallError> {
-        let topology = cluster.topology.load();
-        let broker = topology
-            .brokers
-            .get(&node)
-            .ok_or_else(|| CallError::Unanswered("a broker has no address".into()))?;
-        Connection::open(&self.dialer.of(&cluster.name), &broker.address, FORM_WAIT).await
-    }
-}
-
-/// The node id of the listed broker whose turn it is, or -1.
-fn listed(cluster: &Cluster, turn: usize) -> i32 {
-    let topology = cluster.topology.load();
-    topology.brokers.iter().filter(|(_, of)| of.listed).cycle().nth(turn).map_or(-1, |(node, _)| *node)
-}
-
-fn is_denied(error: &CallError) -> bool {
-    matches!(error, CallError::Code { code: GROUP_AUTHORIZATION_FAILED, .. })
-}
-
-impl Coordinator {
-    fn admin(&mut self) -> Admin<'_> {
-        Admin::Broker(&mut self.0)
-    }
-
-    async fn describe(&mut self) -> Result<Group, CallError> {
-        let mut all =
-            Admin::Broker(&mut self.0).describe(Protocol::Classic, std::slice::from_ref(&self.1)).await?;
-        all.pop().ok_or_else(|| CallError::Unanswered("a response lacks the group".into()))?
+    fn brokers<'a>(&self, cluster: &'a Cluster) -> Brokers<'a> {
+        Brokers { cluster, dialer: self.dialer.of(&cluster.name) }
     }
 }
 
@@ -284,7 +225,7 @@ impl Moving {
     /// Describes it again. A coordinator that fails is not asked any more: its cluster may be lost, and then the members still come.
     async fn has_changed(&mut self) -> bool {
         let Some((mut source, group)) = self.source.take().zip(self.group.as_mut()) else { return false };
-        let Ok(Ok(now)) = timeout(STEP, source.describe()).await else { return false };
+        let Ok(now) = within(STEP, source.describe()).await else { return false };
         self.source = Some(source);
         // Without its assignor a member could not join at all.
         if now.state != "Stable" || now.assignor != group.assignor {
