@@ -179,6 +179,20 @@ impl Session {
             if lacks_topic && !due {
                 continue;
             }
+            if lacks_topic
+                && matches!(
+                    exchange.rule.key,
+                    ApiKey::CONSUMER_GROUP_HEARTBEAT | ApiKey::SHARE_GROUP_HEARTBEAT
+                )
+            {
+                // An assignment is sent once, so nobody would read that topic.
+                self.answer(
+                    id,
+                    &Struct::new().with("ErrorCode", self.client.quirks.full_heartbeat_error),
+                    out,
+                );
+                continue;
+            }
             let answer =
                 |seen| Ok((reply(exchange, frame.clone(), at, editor.edits(), &view.context())?.0, seen));
             let noted = seen.and_then(answer).and_then(|(reply, seen)| {

@@ -4,7 +4,7 @@ use crate::{
     bodies::{at, each, errors, fetch, good, list_offsets, metadata, of, places, produce, with_data},
     harness::{MS, Rig, cluster, observation, primary_topics, topic},
 };
-use pointsman_core::{Now, limits, observe::signal::Signal};
+use pointsman_core::{Now, cluster::topology::CoordinatorKind, limits, observe::signal::Signal};
 use pointsman_wire::value::Struct;
 
 #[test]
@@ -116,6 +116,26 @@ fn an_unknown_topic_waits_until_the_topology_knows_it() {
     let sent = rig.sent_one();
     assert_eq!((sent.node, places(&sent)), (3, vec![at("new", 0)]));
     assert!(rig.session.accepts());
+}
+
+/// A coordinator repeats an assignment only for a heartbeat with all fields, which these errors bring.
+#[test]
+fn an_assignment_of_a_topic_that_stays_unknown_is_asked_for_again() {
+    for (api, library, code) in [(68, "librdkafka", 16), (68, "kgo", 27), (76, "apache-kafka-java", 16)] {
+        let mut rig = Rig::new();
+        rig.introduce(library);
+        rig.primary.topology.set_coordinator(CoordinatorKind::Group, "g", Some(2));
+        let member = Struct::new().with("MemberId", "m");
+        rig.ask(api, 1, &member.clone().with("GroupId", "g"));
+        let assigned = Struct::new().with("TopicPartitions", vec![Struct::new().with("TopicId", [9_u8; 16])]);
+        let sent = rig.sent_one();
+        rig.answer(&sent, &member.with("MemberEpoch", 1).with("Assignment", assigned));
+
+        rig.wait(limits::LOOKUP_WAIT);
+
+        let reply = rig.reply();
+        assert_eq!((reply.i16("ErrorCode"), reply.nested("Assignment")), (code, None));
+    }
 }
 
 #[test]
