@@ -160,11 +160,14 @@ impl Placeholders {
         task: &Task,
     ) -> Result<Option<(Placeholder, Moving)>, CallError> {
         let mut source = self.brokers(&self.source).coordinator(&target.group, None).await?;
-        let (group, found) = tokio::try_join!(source.describe(), target.describe())?;
+        let (group, found) =
+            tokio::try_join!(within(STEP, source.describe()), within(STEP, target.describe()))?;
         match &found.members[..] {
             [] => {}
             // Its process has ended before it knew the name. It would expire while members follow.
-            [orphan] if orphan.is_placeholder() => target.admin().leave(&group.id, &orphan.id).await?,
+            [orphan] if orphan.is_placeholder() => {
+                within(STEP, target.admin().leave(&group.id, &orphan.id)).await?;
+            }
             _ => return Ok(None),
         }
         let is_eager = group.protocol_type == "consumer" && !COOPERATIVE.contains(&&*group.assignor);
@@ -184,16 +187,14 @@ impl Placeholders {
         task: &Task,
     ) -> Result<(), CallError> {
         let (group, mut has_changed, mut renewed) = (target.group.clone(), false, Instant::now());
-        let (mut joined, mut last_join) = (None, Instant::now());
+        let (mut joined, mut last_join) = (0, Instant::now());
         loop {
             match target.heartbeat(own).await {
                 Ok(Seen::Stable) if has_changed || task.ended.is_cancelled() => return Ok(()),
                 Ok(Seen::Stable) => has_changed = moving.has_changed().await,
                 Ok(Seen::Rebalancing(found)) => {
-                    // At another coordinator all members join again.
-                    let now = Some((target.node, found.members.len()));
-                    if now != joined {
-                        (joined, last_join) = (now, Instant::now());
+                    if found.members.len() > joined {
+                        (joined, last_join) = (found.members.len(), Instant::now());
                     }
                     // A broker waits for a further member between one and two delays.
                     let delays = match moving.group.as_ref().is_some_and(|moving| has_all(&found, moving)) {
@@ -206,7 +207,11 @@ impl Placeholders {
                 }
                 Ok(Seen::Gone) => return Ok(()),
                 // If it just expired, members that have joined by then would get partitions without any delay.
-                Err(_) => *target = self.brokers(&self.target).coordinator(&group, Some(target.node)).await?,
+                Err(_) => {
+                    *target = self.brokers(&self.target).coordinator(&group, Some(target.node)).await?;
+                    // The members may have lost it too, so their time begins anew.
+                    joined = 0;
+                }
             }
             if renewed.elapsed() >= PLACEHOLDER_SESSION / 3 {
                 self.members.set_placeholder(&self.target.name, &group, Some(own.clone()));

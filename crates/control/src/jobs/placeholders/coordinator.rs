@@ -1,4 +1,4 @@
-//! How a placeholder reaches the coordinator of its group. No silent broker may use up its session.
+//! How a placeholder reaches the coordinator of its group. One unanswered request must not use up its session.
 
 use crate::kafka::{
     Admin, CallError, Connection,
@@ -20,6 +20,8 @@ use tokio::time::{Instant, sleep, timeout};
 pub(super) const STEP: Duration = Duration::from_secs(3);
 /// Deadline of a request that is repeated. A session outlasts two of them.
 const ANSWER: Duration = Duration::from_secs(2);
+/// Kafka replaces a silent coordinator after 9 s by default, and the next one begins all sessions anew.
+const REPLACEMENT: Duration = Duration::from_secs(9);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// The brokers of a cluster, with its dialer.
@@ -50,13 +52,11 @@ impl Brokers<'_> {
         group: &str,
         mut failed: Option<NodeId>,
     ) -> Result<Coordinator, CallError> {
-        let begun = Instant::now();
+        let until = Instant::now() + PLACEHOLDER_SESSION + failed.map_or(Duration::ZERO, |_| REPLACEMENT);
         loop {
             let asked = self.listed_after(failed);
             match self.ask(asked, group).await {
-                Err(error) if !is_denied(&error) && begun.elapsed() < PLACEHOLDER_SESSION => {
-                    failed = Some(asked)
-                }
+                Err(error) if !is_denied(&error) && Instant::now() < until => failed = Some(asked),
                 found => return found,
             }
             sleep(RETRY).await;
