@@ -179,18 +179,14 @@ impl Session {
             if lacks_topic && !due {
                 continue;
             }
-            if lacks_topic
-                && matches!(
-                    exchange.rule.key,
-                    ApiKey::CONSUMER_GROUP_HEARTBEAT | ApiKey::SHARE_GROUP_HEARTBEAT
-                )
-            {
-                // An assignment is sent once, so nobody would read that topic.
-                self.answer(
-                    id,
-                    &Struct::new().with("ErrorCode", self.client.quirks.full_heartbeat_error),
-                    out,
-                );
+            if lacks_topic && can_be_reassigned(exchange) {
+                // An assignment is sent once, so nobody would read that topic. A mesh always sends all fields.
+                let code = if self.client.is_branch {
+                    error::NOT_COORDINATOR
+                } else {
+                    self.client.quirks.full_heartbeat_error
+                };
+                self.answer(id, &Struct::new().with("ErrorCode", code), out);
                 continue;
             }
             let answer =
@@ -248,6 +244,12 @@ impl Session {
         let refusal = Struct::new().with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS);
         Some(refusal.with("ProducerId", -1).with("ProducerEpoch", -1))
     }
+}
+
+/// Whether this is a heartbeat whose member can ask for its assignment again. One that has no id yet would come back as another.
+fn can_be_reassigned(exchange: &Exchange) -> bool {
+    matches!(exchange.rule.key, ApiKey::CONSUMER_GROUP_HEARTBEAT | ApiKey::SHARE_GROUP_HEARTBEAT)
+        && exchange.scan.member.as_deref() != Some("")
 }
 
 /// An answer's body in virtual identifiers.

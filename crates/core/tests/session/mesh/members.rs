@@ -152,6 +152,22 @@ fn each_chain_gets_its_own_topics_and_commits_with_its_own_epoch() {
 }
 
 #[test]
+fn an_assignment_of_an_unknown_topic_delays_only_its_chain() {
+    let (mut world, client) = (World::new(), Client::new("m", &ALL));
+    world.rig.introduce("kgo");
+    world.chains[1].topics = vec![topic("apricots", 0xd1, &[1, 2], 1)];
+    world.rig.ask(68, 1, &client.changed.with("GroupId", "g").with("MemberId", "m"));
+    for sent in world.rig.sent() {
+        world.rig.answer(&sent, &world.chains[sent.to.chain as usize].heartbeat(&sent.body));
+    }
+
+    world.rig.wait(limits::LOOKUP_WAIT);
+
+    let assigned = decode(world.rig.reply().nested("Assignment").expect("an assignment"));
+    assert_eq!(assigned.len(), WITHOUT_C2.split(' ').count());
+}
+
+#[test]
 fn offsets_in_a_transaction_get_the_epoch_of_their_chain() {
     let (mut world, client) = World::with_member();
     let request =
