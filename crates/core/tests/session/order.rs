@@ -118,24 +118,35 @@ fn an_unknown_topic_waits_until_the_topology_knows_it() {
     assert!(rig.session.accepts());
 }
 
+/// The reply to a join whose coordinator assigns a topic that stays unknown.
+fn join_with_unknown_topic((key, version): (i16, i16), library: &'static str, member: &str) -> Struct {
+    let mut rig = Rig::new();
+    rig.introduce(library);
+    rig.primary.topology.set_coordinator(CoordinatorKind::Group, "g", Some(2));
+    rig.ask(key, version, &Struct::new().with("GroupId", "g").with("MemberId", member));
+    let assigned = Struct::new().with("TopicPartitions", vec![Struct::new().with("TopicId", [9_u8; 16])]);
+    let sent = rig.sent_one();
+    rig.answer(
+        &sent,
+        &Struct::new().with("MemberId", "m").with("MemberEpoch", 1).with("Assignment", assigned),
+    );
+    rig.wait(limits::LOOKUP_WAIT);
+    rig.reply()
+}
+
 /// A coordinator repeats an assignment only for a heartbeat with all fields, which these errors bring.
 #[test]
 fn an_assignment_of_a_topic_that_stays_unknown_is_asked_for_again() {
-    for (api, library, code) in [(68, "librdkafka", 16), (68, "kgo", 27), (76, "apache-kafka-java", 16)] {
-        let mut rig = Rig::new();
-        rig.introduce(library);
-        rig.primary.topology.set_coordinator(CoordinatorKind::Group, "g", Some(2));
-        let member = Struct::new().with("MemberId", "m");
-        rig.ask(api, 1, &member.clone().with("GroupId", "g"));
-        let assigned = Struct::new().with("TopicPartitions", vec![Struct::new().with("TopicId", [9_u8; 16])]);
-        let sent = rig.sent_one();
-        rig.answer(&sent, &member.with("MemberEpoch", 1).with("Assignment", assigned));
-
-        rig.wait(limits::LOOKUP_WAIT);
-
-        let reply = rig.reply();
+    for (key, library, code) in [(68, "librdkafka", 16), (68, "kgo", 27), (76, "apache-kafka-java", 16)] {
+        let reply = join_with_unknown_topic((key, 1), library, "m");
         assert_eq!((reply.i16("ErrorCode"), reply.nested("Assignment")), (code, None));
     }
+}
+
+#[test]
+fn a_member_learns_its_id_even_if_its_topic_stays_unknown() {
+    let reply = join_with_unknown_topic((68, 0), "librdkafka", "");
+    assert_eq!((reply.i16("ErrorCode"), reply.str("MemberId")), (0, "m"));
 }
 
 #[test]
