@@ -319,6 +319,10 @@ pub const SHARE_PARTITIONS: usize = 20_000;
 /// [`SAVED_TOPIC_IDS`]) are full, so twelve of them. Beyond it the tables of groups and topics are left out. Spans never are:
 /// see [`STATE_SPANS`].
 pub const MAX_STATE: usize = 128 << 20;
+/// Bytes of a state together with the logs of its next failovers, which double it. Beyond it they are not stored: at some 100,000 partitions.
+pub const STATE_WITH_EXPECTED: usize = 16 << 20;
+/// Amendments behind one whole state. A start reads each of them from a cluster with a request of its own.
+pub const AMENDMENTS: usize = 32;
 /// The highest generation that can be: a number that every reader of JSON keeps exactly. At a thousand a second it takes 285,000 years.
 pub const MAX_GENERATION: u64 = (1 << 53) - 1;
 /// Members of classic groups that were recently active, per virtual cluster: about 250 bytes each, so 60,000. Who has been silent for so long is

@@ -1,5 +1,6 @@
 //! `replication: asynchronous` on clusters of the sandbox. `world.rs` starts them, and `client.rs` reads and writes.
 
+mod amendments;
 mod client;
 mod combinations;
 mod commits;

@@ -11,7 +11,7 @@ mod readers;
 mod shared;
 mod switched;
 
-pub(crate) use preparation::Preparation;
+pub(crate) use preparation::{Forecast, Preparation};
 pub(crate) use switched::SwitchedLogs;
 
 use super::copies::Copies;
@@ -106,6 +106,7 @@ pub(crate) struct ChainLogs {
     /// The placeholders of the last planned switch.
     pub(super) forming: Option<Forming>,
     pub(super) preparation: watch::Sender<Preparation>,
+    pub(super) forecast: Forecast,
     /// The move that is changing these logs.
     pub(super) moving: Option<Move>,
     /// When the last fence began, and the reads of the old cluster's ends then.
@@ -170,6 +171,7 @@ impl ChainLogs {
             retry_at: Now::ZERO,
             forming: None,
             preparation: watch::Sender::default(),
+            forecast: Forecast::default(),
             moving: None,
             fenced: (now, 0),
             awaited_until: Now::ZERO,
@@ -329,7 +331,7 @@ impl ChainLogs {
 
     /// Keeps logs that are to be stored before they take effect.
     pub(super) fn prepare(&mut self, switched: SwitchedLogs) {
-        self.next = Some(switched);
+        (self.next, self.forecast) = (Some(switched), Forecast::default());
     }
 
     /// The stored logs take effect. Returns false if they are not those of this switch.

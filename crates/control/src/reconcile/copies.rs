@@ -4,10 +4,11 @@ use crate::{
     kafka::CallError,
     state::{
         State,
+        amendment::{self, Amender},
         chain_id::ChainId,
         copies::{Partition, topic},
         lock::own_name,
-        text::{self, Unusable},
+        text::Unusable,
     },
     tasks::Tasks,
     watch::discovery,
@@ -20,7 +21,7 @@ use pointsman_core::{
     support::error,
 };
 use pointsman_socket::Dialer;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, ops::Range, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     task::spawn_blocking,
@@ -136,8 +137,17 @@ impl Copies {
                 let (report, progress) = watch::channel(Progress::default());
                 let (cluster, topic, dialer) = (name.clone(), topic.clone(), dialer.of(name));
                 let guard = guard.map(|guard| (guard, part.clone()));
-                let writer =
-                    Writer { cluster, topic, dialer, guard, partition: None, end: None, other: None, report };
+                let writer = Writer {
+                    cluster,
+                    topic,
+                    dialer,
+                    guard,
+                    partition: None,
+                    end: None,
+                    amender: None,
+                    other: None,
+                    report,
+                };
                 tasks.spawn(writer.run(states));
                 (wanted, progress)
             });
@@ -175,7 +185,7 @@ pub(super) async fn discover(cluster: &ClusterConfig) -> Vec<Address> {
 }
 
 fn decode(copy: &[u8], topic: &str) -> Result<State, String> {
-    text::decode(copy, MAX_STATE).map_err(|why| match why {
+    amendment::decode(copy, MAX_STATE).map_err(|why| match why {
         Unusable::Damaged(what) => format!("the copy in {topic} is damaged: {what}"),
         Unusable::Newer(format) => format!("a newer version has written format {format} to {topic}"),
     })
@@ -200,6 +210,8 @@ struct Writer {
     partition: Option<Partition>,
     /// The end offset after the last copy of this process.
     end: Option<i64>,
+    /// For the last whole one.
+    amender: Option<Amender>,
     /// Another process that writes too, and when that was last seen.
     other: Option<(String, Instant)>,
     report: watch::Sender<Progress>,
@@ -262,16 +274,42 @@ impl Writer {
         if self.end.is_none() {
             partition.prepare_groups().await?;
         }
-        let text = spawn_blocking(move || text::encode(&state, MAX_STATE))
-            .await
-            .map_err(std::io::Error::other)??;
-        let written = partition.write_copy(text.as_bytes(), &name).await?;
-        let between = self.end.replace(written.end).unwrap_or(written.start)..written.start;
+        let between = self.append(&mut partition, state, &name).await?;
         let other = partition.last_writer(between).await?.filter(|writer| *writer != name);
         self.partition = Some(partition);
         let recent = self.other.take().filter(|(_, seen)| seen.elapsed() < 2 * CONTESTED);
         self.other = other.map(|name| (name, Instant::now())).or(recent);
         Ok(self.other.as_ref().map(|(name, _)| name.clone()))
+    }
+
+    /// Returns the offsets between the former write and this one.
+    async fn append(
+        &mut self,
+        partition: &mut Partition,
+        state: Arc<State>,
+        name: &str,
+    ) -> Result<Range<i64>, CallError> {
+        let mut start = None;
+        if let Some(mut amender) = self.amender.take().filter(|_| state.hints.may_amend) {
+            let state = state.clone();
+            let made = spawn_blocking(move || Some((amender.amend(&state)?, amender))).await;
+            if let Some((line, amender)) = made.map_err(io::Error::other)? {
+                // It is kept for a retry, because brokers close idle connections.
+                self.amender = Some(amender);
+                let written = partition.write_copy(line.as_bytes(), name).await?;
+                if self.end == Some(written.start) {
+                    self.end = Some(written.end);
+                    return Ok(0..0);
+                }
+                // The topic has other records than this writer knows of, so it may lack the base.
+                (self.amender, start) = (None, Some(written.start));
+            }
+        }
+        let whole = spawn_blocking(move || Amender::begin(&state, MAX_STATE)).await;
+        let (text, amender) = whole.map_err(io::Error::other)??;
+        let written = partition.write_copy(text.as_bytes(), name).await?;
+        self.amender = Some(amender);
+        Ok(self.end.replace(written.end).unwrap_or(written.start)..start.unwrap_or(written.start))
     }
 
     fn explain(&self, error: &CallError) -> String {
@@ -298,7 +336,34 @@ fn is_lasting(error: &CallError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::Copies;
+    use super::*;
+    use amendment::tests::{failover, plain};
+    use pointsman_sandbox::ClusterSpec;
+
+    #[tokio::test]
+    async fn a_copy_is_amended_over_a_new_connection_but_not_behind_another_writer() {
+        let cluster = pointsman_sandbox::Cluster::start(ClusterSpec::new("a", 1)).await.unwrap();
+        cluster.create_topic("t", 1, 1, &[]).unwrap();
+        let servers = [Address { host: "127.0.0.1".into(), port: cluster.addresses()[0].port() }];
+        let (guard, partition, end, amender, other, report) = Default::default();
+        let (name, topic, dialer) = ("a".into(), "t".into(), Dialer::default());
+        let mut writer =
+            Writer { cluster: name, topic, dialer, guard, partition, end, amender, other, report };
+        let [before, after] = failover().map(Arc::new);
+        writer.write(before.clone(), &servers).await.unwrap();
+        let mut partition = writer.partition.take().unwrap();
+
+        for other in [None, Some("another")] {
+            if let Some(name) = other {
+                partition.write_copy(before.text().unwrap().as_bytes(), name).await.unwrap();
+            }
+            assert_eq!(writer.write(after.clone(), &servers).await.unwrap().as_deref(), other);
+
+            let text = partition.read_copy().await.unwrap().unwrap();
+            assert_eq!(decode(&text, "t"), Ok(plain(&after)));
+            assert_eq!(String::from_utf8_lossy(&text).contains("amendment"), other.is_none());
+        }
+    }
 
     #[test]
     fn a_step_of_a_switch_is_copied_once_for_new_spans() {

@@ -52,6 +52,8 @@ pub(crate) enum Event {
     LogsMade(ChainId, Box<SwitchedLogs>),
     /// The logs of the switch of this generation are stored.
     LogsStored(ChainId, u64),
+    /// The prepared logs of a chain are worth storing.
+    Expected(ChainId, Arc<crate::state::Expected>),
 }
 
 /// The sending side. The channel is unbounded, but stays short: each prober has a bounded number of probes in flight.

@@ -302,6 +302,8 @@ fn part(state: &State, of: &VirtualClusterConfig) -> State {
     part.chains.retain(|chain, _| *chain.virtual_cluster() == *of.name);
     part.virtual_clusters.retain(|name, _| *name == of.name);
     part.virtual_clusters.values_mut().for_each(|stored| stored.barrier = None);
+    // Nobody waits for this copy.
+    part.hints = Default::default();
     part.unbind_routing();
     part
 }

@@ -4,6 +4,7 @@
 //! and stores the state. It never waits for anything: slow work runs in other tasks, which report back with an event.
 
 mod actions;
+mod amending;
 mod beacons;
 mod catch_up;
 mod chain;

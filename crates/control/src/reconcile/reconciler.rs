@@ -2,6 +2,7 @@
 
 use super::{
     Surroundings,
+    amending::{self, Amending},
     chain::Chain,
     cluster::ClusterMonitor,
     events::{Event, Events},
@@ -17,12 +18,13 @@ use super::{
 use crate::{
     cluster_id::cluster_id,
     readiness::schedule::Checks,
-    state::{State, StateStore, Ticket, Writer, chain_id::ChainId},
+    state::{Hints, State, StateStore, Ticket, Writer, chain_id::ChainId},
 };
 use pointsman_core::{
     Now,
     cluster::api_versions::ApiVersions,
     config::{ChainConfig, Config, VirtualClusterConfig},
+    limits::MANY_PARTITIONS,
     snapshot::Snapshot,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -53,6 +55,7 @@ pub(crate) struct Reconciler {
     pub(super) stored: u64,
     pub(super) migration: Progress,
     pub(super) writer: Writer,
+    pub(super) amending: Amending,
     pub(super) snapshots: watch::Sender<Arc<Snapshot>>,
     /// `None`: this is the only instance.
     pub(super) fleet: Option<Box<Fleet>>,
@@ -105,6 +108,7 @@ impl Reconciler {
             stored: 0,
             migration: Progress::default(),
             writer,
+            amending: Amending::default(),
             snapshots,
             fleet: None,
             checks: Checks::default(),
@@ -233,8 +237,10 @@ impl Reconciler {
     /// The state to store now. It reserves generations.
     pub(super) fn state(&mut self) -> State {
         self.reserved = self.generation + RESERVE;
+        let hints = self.hints();
         let live = self.chains.iter().filter(|chain| !chain.clusters.is_empty());
         State {
+            hints,
             generation: self.reserved,
             clusters: self.clusters.iter_mut().map(|c| (c.config.name.clone(), c.state())).collect(),
             chains: live.map(|chain| (chain.id.clone(), chain.state())).collect(),
@@ -246,12 +252,40 @@ impl Reconciler {
         }
     }
 
+    fn hints(&mut self) -> Hints {
+        let now = self.around.clock.now();
+        self.note_waits(now);
+        let logs = self.chains.iter().filter_map(|chain| Some((chain, chain.one_log.as_ref()?)));
+        let is_large = |of: &ClusterMonitor| {
+            logs.clone().any(|(chain, _)| chain.clusters.contains(&of.config.name))
+                && of.partitions() > MANY_PARTITIONS
+        };
+        let may_amend = self.amending.may_amend(now) && self.clusters.iter().any(is_large);
+        let expected =
+            logs.filter_map(|(chain, logs)| Some((chain.id.clone(), logs.forecast.expected.clone()?)));
+        self.amending.hints = Hints { may_amend, expected: expected.collect() };
+        self.amending.hints.clone()
+    }
+
+    /// Notes who waits for the state, and who has to read it.
+    fn note_waits(&mut self, now: Now) {
+        if self.others().any(|(_, of)| !of.reads_amendments) {
+            self.amending.forbid(now + amending::OLDER_RELEASE);
+        }
+        if self.chains.iter().any(Chain::holds_clients)
+            || self.virtual_clusters.iter().any(|of| of.barrier.is_some())
+        {
+            self.amending.hurry(now);
+        }
+    }
+
     /// Stores the state with the newest topics and groups, because the process ends.
     pub(super) fn save_all(&mut self) -> Ticket {
         let now = self.around.clock.now();
         self.virtual_clusters.iter_mut().for_each(|v| v.refresh_state(now));
         self.chains.iter_mut().for_each(|chain| chain.refresh_state(now));
         self.fleet.iter_mut().for_each(|fleet| fleet.prepare_leaving());
+        self.amending.forbid(now + amending::ENDING);
         self.save()
     }
 
@@ -265,11 +299,12 @@ impl Reconciler {
 
     /// Stores the state if it lacks something that a restart needs.
     pub(super) fn save_news(&mut self) {
+        let now = self.around.clock.now();
+        self.note_waits(now);
         if self.follows() {
             return;
         }
-        let now = self.around.clock.now();
-        let mut has_news = false;
+        let mut has_news = self.amending.is_whole_due(now);
         for virtual_cluster in self.virtual_clusters.iter_mut().filter(|v| v.has_news(now)) {
             virtual_cluster.refresh_state(now);
             has_news = true;

@@ -162,6 +162,7 @@ impl Reconciler {
             Event::Copier(id, request) => {
                 self.with_chain(&id, |this, at| this.on_copier_request(at, request));
             }
+            Event::Expected(id, expected) => self.with_chain(&id, |this, at| this.on_expected(at, expected)),
             Event::LogsMade(id, made) => self.with_chain(&id, |this, at| this.on_logs_made(at, *made)),
             Event::LogsStored(id, generation) => {
                 self.with_chain(&id, |this, at| this.complete_step(at, Step::Store, generation));

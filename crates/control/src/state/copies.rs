@@ -1,15 +1,18 @@
 //! Copies of a chain's state in a topic of a cluster (docs/decisions/0019-copies-of-the-state.md).
 //!
 //! A copy is a run of records in partition 0. Each value is a line `INDEX COUNT WRITER` and a part of the text. Copies are only appended, so an
-//! interrupted writer leaves the copy before its own intact.
+//! interrupted writer leaves the copy before its own intact. An amendment is written like a copy, and belongs to the whole one before it.
 
 mod partition;
 
-use crate::{kafka::CallError, state::chain_id::ChainId};
+use crate::{
+    kafka::CallError,
+    state::{amendment, chain_id::ChainId},
+};
 pub(crate) use partition::Partition;
 use pointsman_core::{
     access::reserved::TOPIC_PREFIX,
-    limits::{COPY_CHUNK, COPY_RETENTION, MAX_STATE},
+    limits::{AMENDMENTS, COPY_CHUNK, COPY_RETENTION, MAX_STATE},
 };
 use std::{ops::Range, sync::Arc};
 
@@ -47,11 +50,24 @@ struct Backwards {
     /// The index, count and writer of the record that was taken last.
     last: Option<(usize, usize, String)>,
     parts: Vec<Vec<u8>>,
+    /// The newest one.
+    amendment: Option<Vec<u8>>,
 }
 
 impl Backwards {
-    /// Takes the record before the last one. Returns the text when it is complete.
+    /// Takes the record before the last one. Returns the text with its amendment when it is complete.
     fn take(&mut self, value: &[u8]) -> Option<Vec<u8>> {
+        let text = self.take_part(value)?;
+        if amendment::is_amendment(&text) {
+            self.amendment.get_or_insert(text);
+            return None;
+        }
+        // Its writer was then interrupted before it wrote the whole state.
+        let line = self.amendment.take().filter(|line| !amendment::has_other_base(line, &text));
+        Some([text, line.unwrap_or_default()].concat())
+    }
+
+    fn take_part(&mut self, value: &[u8]) -> Option<Vec<u8>> {
         let Chunk { index, count, writer, text } = Chunk::parse(value)?;
         if self.last.take() != Some((index + 1, count, writer.to_owned())) {
             self.parts.clear();
@@ -69,12 +85,13 @@ impl Partition {
     /// The newest complete copy; `None`: there is none.
     pub(crate) async fn read_copy(&mut self) -> Result<Option<Vec<u8>>, CallError> {
         let mut copy = Backwards::default();
-        for offset in self.offsets().await?.rev().take(COPY_RETENTION / COPY_CHUNK) {
+        for offset in self.offsets().await?.rev().take(COPY_RETENTION / COPY_CHUNK + AMENDMENTS) {
             if let Some(text) = copy.take(&self.read(offset).await?) {
                 return Ok(Some(text));
             }
         }
-        Ok(None)
+        // Without its base it is no state, but it shows that there was one.
+        Ok(copy.amendment)
     }
 
     /// Appends a copy. Returns the offsets from its first record to its last.
@@ -126,6 +143,22 @@ mod tests {
             assert_eq!(newest(&[&whole[..], rest].concat()).as_deref(), Some("new"), "{rest:?}");
         }
         assert_eq!(newest(&whole[2..]), None, "its first record was deleted");
+    }
+
+    #[test]
+    fn the_newest_amendment_counts_only_behind_its_base() {
+        let [before, after] = amendment::tests::failover();
+        let (whole, mut amender) = amendment::Amender::begin(&before, MAX_STATE).expect("a text");
+        let [fence, last] = [&before, &after].map(|state| amender.amend(state).expect("a line"));
+        let other = before.text().expect("a text");
+        let read = |texts: [&str; 3]| {
+            newest(&texts.map(|text| format!("0 1 a\n{text}")).each_ref().map(String::as_str))
+        };
+
+        assert_eq!(read([&whole, &fence, &last]), Some(format!("{whole}{last}")));
+        assert_eq!(read([&whole, &other, &last]).as_ref(), Some(&other));
+        assert_eq!(read([&whole, &last, &other]).as_ref(), Some(&other));
+        assert_eq!(read([&fence, &fence, &last]), None);
     }
 
     #[tokio::test]

@@ -13,6 +13,7 @@ pub(crate) mod changes;
 mod chunks;
 mod claim;
 mod client;
+mod codec;
 mod error;
 pub(super) mod fleet;
 pub(crate) mod hours;
@@ -24,12 +25,12 @@ mod wire;
 pub use error::{EtcdError, EtcdProblem};
 pub use live::EtcdReport;
 
-use super::{State, StateError, StateStore, lock, text};
+use super::{State, StateError, StateStore, lock};
 use claim::{Claimed, Holder};
 use client::Client;
 use pointsman_core::{
     config::{Config, EtcdConfig},
-    limits::{ETCD_RENEWAL, MAX_STATE},
+    limits::ETCD_RENEWAL,
 };
 use root::Owner;
 use space::Space;
@@ -110,12 +111,14 @@ impl EtcdStore {
 impl StateStore for EtcdStore {
     fn load(&self) -> Result<Option<State>, StateError> {
         let text = self.runtime.block_on(self.space.load()).map_err(|problem| self.error(problem))?;
-        text.as_deref().map(decode).transpose().map_err(|problem| self.error(problem))
+        text.map(|text| codec::Decoder::default().decode(&text))
+            .transpose()
+            .map_err(|problem| self.error(problem))
     }
 
     fn store(&self, state: &State) -> io::Result<()> {
-        let text = text::encode(state, MAX_STATE)?;
-        self.runtime.block_on(self.space.store(state, &text)).map_err(io::Error::other)
+        let chunks = self.space.encode(state, false)?;
+        self.runtime.block_on(self.space.store(state, chunks)).map_err(io::Error::other)
     }
 
     fn close(&self) {
@@ -125,13 +128,6 @@ impl StateStore for EtcdStore {
     fn lost(&self) -> watch::Receiver<Option<String>> {
         self.lost.clone()
     }
-}
-
-fn decode(text: &str) -> Result<State, EtcdProblem> {
-    text::decode(text.as_bytes(), MAX_STATE).map_err(|unusable| match unusable {
-        text::Unusable::Damaged(what) => EtcdProblem::Damaged(what),
-        text::Unusable::Newer(format) => EtcdProblem::Newer(format),
-    })
 }
 
 /// Keeps the lease until it is given back, or another process has the state.

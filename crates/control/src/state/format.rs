@@ -9,6 +9,8 @@
 //!
 //! Format 8 has the content of format 7, and says that the stored routing must not be ignored. It needs `Report::routing`.
 //! It can also have standbys in sync and void tails, which need `Report::synchronous`.
+//!
+//! Only an [amendment](super::amendment) has format 9. It needs `Report::reads_amendments`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -26,7 +28,10 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 8;
+pub(super) const NEWEST: u64 = 9;
+
+/// No whole state has this format.
+pub(super) const AMENDMENT: u64 = 9;
 
 /// Every release that reads this format obeys the roster. etcd has at least this one while the roster has members.
 pub(super) const GUARDED: u64 = 8;
@@ -173,12 +178,12 @@ impl From<Content> for State {
             chains.insert(ChainId::home(&name), entry.into());
             virtual_clusters.insert(name, virtual_cluster);
         }
-        Self { generation, clusters, virtual_clusters, chains }
+        Self { generation, clusters, virtual_clusters, chains, ..Self::default() }
     }
 }
 
 impl From<State> for Content {
-    fn from(State { generation, clusters, virtual_clusters, chains }: State) -> Self {
+    fn from(State { generation, clusters, virtual_clusters, chains, .. }: State) -> Self {
         let mut entries: BTreeMap<Arc<str>, Entry> = BTreeMap::new();
         for (name, VirtualClusterState { incarnations, topic_ids, home, unrouted, migrated, barrier, .. }) in
             virtual_clusters

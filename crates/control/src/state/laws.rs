@@ -1,9 +1,6 @@
 //! Laws of the stored state, for any names and numbers.
 
-use super::{
-    ChainState, State, VirtualClusterState,
-    text::{decode, encode},
-};
+use super::{ChainState, State, VirtualClusterState, amendment::decode, text::encode};
 use crate::state::chain_id::ChainId;
 use pointsman_core::{failover::Saved, limits::MAX_STATE};
 use proptest::{
@@ -49,13 +46,13 @@ proptest! {
 
     #[test]
     fn a_state_is_read_back_from_its_text(state in states()) {
-        let text = encode(&state, MAX_STATE).unwrap();
+        let text = encode(&state, MAX_STATE).unwrap().0;
         prop_assert_eq!(decode(text.as_bytes(), MAX_STATE), Ok(state));
     }
 
     #[test]
     fn a_damaged_text_never_gives_another_state(state in states(), at: Index, byte: Option<u8>) {
-        let mut bytes = encode(&state, MAX_STATE).unwrap().into_bytes();
+        let mut bytes = encode(&state, MAX_STATE).unwrap().0.into_bytes();
         let at = at.index(bytes.len());
         match byte {
             Some(byte) => bytes[at] = byte,

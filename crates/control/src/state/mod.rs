@@ -1,13 +1,16 @@
 //! The state that must survive a restart, and its storage.
 //!
-//! A [`StateStore`] is a file or etcd. Both have the same text with a checksum, and replace it atomically. If it is damaged, the process does
+//! A [`StateStore`] is a file or etcd. Both have the same text with a checksum, and change it atomically. If it is damaged, the process does
 //! not start, because a wrong guess could move clients to the wrong cluster. If it cannot be written, traffic continues: the error is logged
 //! and counted, and the write is retried. Only one process may use it, or the instances of one fleet.
 
+pub(crate) mod amendment;
 pub mod chain_id;
 mod check;
+pub(crate) mod checksum;
 pub(crate) mod copies;
 mod etcd;
+mod expected;
 mod file;
 mod format;
 #[cfg(test)]
@@ -25,6 +28,7 @@ pub(crate) use etcd::fleet::{
 };
 pub use etcd::{EtcdError, EtcdProblem, EtcdReport, EtcdStore};
 pub(crate) use etcd::{changes, hours};
+pub use expected::Expected;
 pub use file::FileStore;
 use format::{Content, NEWEST};
 pub use open::{open, reader};
@@ -56,6 +60,17 @@ pub struct State {
     pub virtual_clusters: BTreeMap<Arc<str>, VirtualClusterState>,
     /// The chains of all virtual clusters.
     pub chains: BTreeMap<ChainId, ChainState>,
+    /// How to write it. A loaded state has none.
+    pub hints: Hints,
+}
+
+/// What makes writes of a large state shorter.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Hints {
+    /// A store may write only what has changed. A state without this follows soon.
+    pub may_amend: bool,
+    /// By chain.
+    pub expected: BTreeMap<ChainId, Arc<Expected>>,
 }
 
 impl State {

@@ -198,7 +198,7 @@ fn leave_renamed(state: &mut ChainState, chain: &ChainConfig) -> Result<bool, St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::text::{decode, encode};
+    use crate::state::{amendment::decode, text::encode};
     use pointsman_core::config::Config;
     use proptest::prelude::*;
     use std::path::Path;
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_routing_that_never_changed_keeps_the_format_and_has_a_checksum() {
-        let text = encode(&first_state(), usize::MAX).unwrap();
+        let text = encode(&first_state(), usize::MAX).unwrap().0;
 
         assert!(text.starts_with("{\"format\":1,"), "{text}");
         assert_eq!(decode(text.as_bytes(), usize::MAX), Ok(first_state()));
@@ -259,7 +259,7 @@ mod tests {
                     chain.failover.term += u32::from(before.is_some_and(|before| before != cluster));
                     prop_assert_eq!(&*owners.entry((at, chain.failover.term)).or_insert(cluster.clone()), &cluster);
                 }
-                prop_assert_eq!(&decode(encode(&state, usize::MAX).unwrap().as_bytes(), usize::MAX).unwrap(), &state);
+                prop_assert_eq!(&decode(encode(&state, usize::MAX).unwrap().0.as_bytes(), usize::MAX).unwrap(), &state);
             }
         }
     }

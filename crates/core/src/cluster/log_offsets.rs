@@ -50,7 +50,7 @@ impl LogOffsets {
     }
 
     /// The offsets of a topic by partition. Unknown ones are negative.
-    pub(crate) fn row(&self, topic: &str) -> &[i64] {
+    pub fn row(&self, topic: &str) -> &[i64] {
         self.topics.get(topic).map_or(&[], Vec::as_slice)
     }
 
@@ -93,6 +93,16 @@ impl LogOffsets {
             other.topics.get(topic).is_some_and(|theirs| offsets.iter().zip(theirs).any(below))
         };
         self.topics.iter().any(topic)
+    }
+
+    /// The topics in the order of their names.
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.topics.keys()
+    }
+
+    /// Forgets a topic.
+    pub fn remove(&mut self, topic: &str) {
+        self.slots -= self.topics.remove(topic).map_or(0, |offsets| offsets.len());
     }
 
     /// Forgets the topics that are not among these.

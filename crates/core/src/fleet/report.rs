@@ -55,6 +55,8 @@ pub struct Report {
     pub passed_barrier: u64,
     /// Its release serves migrated topics wherever they are allowed. Others need a route to the target, and neither one log nor `replication`.
     pub serves_all_migrations: bool,
+    /// Its release reads state format 9.
+    pub reads_amendments: bool,
     /// The chains on which it has `replication: asynchronous`; `None`: its release cannot read a state with copies.
     pub copies: Option<Vec<Arc<str>>>,
     /// The scope of `replication: synchronous` on each chain that has it; `None`: its release cannot read a state with that.

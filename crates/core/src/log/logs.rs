@@ -44,6 +44,12 @@ impl Logs {
         self.0.get(topic).map(|of| &*of.logs)
     }
 
+    /// Whether both have the same logs of a topic, or none. It is quick if they share them.
+    pub fn agrees(&self, other: &Self, topic: &str) -> bool {
+        let (own, theirs) = (self.of(topic), other.of(topic));
+        own.zip(theirs).is_some_and(|(own, theirs)| std::ptr::eq(own, theirs)) || own == theirs
+    }
+
     /// Whether a topic has migrated to another chain. No switch of this one changes its logs.
     pub fn has_left(&self, topic: &str) -> bool {
         self.get(topic, 0).is_some_and(|log| log.open().cluster.is_foreign())
@@ -70,7 +76,7 @@ impl Logs {
     }
 
     /// Takes the logs of a topic with their text from `other`. Returns whether that has any.
-    pub(super) fn share(&mut self, other: &Self, topic: &Arc<str>) -> bool {
+    pub fn share(&mut self, other: &Self, topic: &Arc<str>) -> bool {
         other.0.get(topic).map(|of| self.0.insert_mut(topic.clone(), of.clone())).is_some()
     }
 

@@ -43,9 +43,9 @@ impl Prepared {
         Self { switch, before, after }
     }
 
-    /// The number of topics that are prepared.
-    pub fn topics(&self) -> usize {
-        self.after.iter().count()
+    /// The logs of the idle topics after the switch.
+    pub fn logs(&self) -> &Logs {
+        &self.after
     }
 
     /// The result of [`Logs::switched`], and how many of its topics were prepared.
@@ -65,9 +65,7 @@ impl Prepared {
     }
 
     fn holds(&self, before: &Logs, switch: &ChainSwitch, topic: &str) -> bool {
-        let (then, now) = (self.before.of(topic), before.of(topic));
-        let is_shared = then.zip(now).is_some_and(|(then, now)| std::ptr::eq(then, now));
-        inputs(&self.switch, topic) == inputs(switch, topic) && (is_shared || then == now)
+        inputs(&self.switch, topic) == inputs(switch, topic) && self.before.agrees(before, topic)
     }
 }
 

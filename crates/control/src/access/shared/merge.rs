@@ -4,7 +4,7 @@
 
 use crate::state::{
     changes::{Change, Section},
-    text::digest,
+    checksum::digest,
 };
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -80,10 +80,11 @@ impl ChainLogs {
     /// Takes the ends that the leader has read on a cluster that it has left. With an older poll this instance would conclude that records are lost.
     pub(in super::super) fn raise_ends(&self, left: &Cluster) {
         let (Some(id), polled) = (self.id(&left.name), left.ends.all()) else { return };
-        let ends = polled.known().filter_map(|(topic, index, polled)| {
-            let end =
-                self.logs.get(topic, index)?.end_on(id).filter(|end| (polled + 1..OPEN).contains(end))?;
-            Some((topic, index, end))
+        let ends = self.logs.iter().flat_map(|(topic, logs)| {
+            polled.of(topic).filter_map(move |(index, polled)| {
+                let end = logs.get(usize::try_from(index).ok()?)?.end_on(id)?;
+                (polled + 1..OPEN).contains(&end).then_some((topic, index, end))
+            })
         });
         left.ends.take_ends(ends);
     }

@@ -124,7 +124,7 @@ impl Reconciler {
             }
             fleet.state = state.clone();
             self.install(snapshot);
-            self.copy_state(&state);
+            self.copy_state(&State { hints: self.amending.hints.clone(), ..State::clone(&state) });
             if self.adopt_routing() | self.start_unrouted() {
                 self.publish_next();
             }

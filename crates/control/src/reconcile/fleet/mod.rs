@@ -421,6 +421,7 @@ impl Reconciler {
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier: self.migration.agreed(),
             serves_all_migrations: true,
+            reads_amendments: true,
             copies: Some(
                 self.chains
                     .iter()

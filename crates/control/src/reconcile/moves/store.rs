@@ -51,6 +51,7 @@ impl Reconciler {
         if !chain.one_log.as_mut().is_some_and(|logs| logs.adopt(generation, now)) {
             return;
         }
+        self.amending.hurry(now);
         self.note_term(at);
         self.exchange_logs();
         // Each proposal of a fleet has a new generation. If one were left out, instances would conclude that they have missed the fence.

@@ -90,7 +90,7 @@ impl Reconciler {
     pub(in super::super) fn stop_copying(&mut self) {
         self.virtual_clusters.iter_mut().for_each(|of| of.copies = Copies::default());
         for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
-            (logs.copies, logs.preparation) = Default::default();
+            (logs.copies, logs.preparation, logs.forecast) = Default::default();
         }
     }
 

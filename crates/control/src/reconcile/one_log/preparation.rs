@@ -1,7 +1,12 @@
 //! Keeps the next failover of a large chain [prepared](pointsman_core::log::Prepared), so that clients wait only for the logs of topics in use.
 
-use super::super::{chain_logs::Preparation, reconciler::Reconciler};
-use pointsman_core::{Now, limits::MANY_PARTITIONS, log::Prepared};
+use super::super::{chain_logs::Preparation, events::Event, reconciler::Reconciler};
+use crate::state::Expected;
+use pointsman_core::{
+    Now,
+    limits::{MANY_PARTITIONS, OFFSETS_INTERVAL},
+    log::Prepared,
+};
 use std::sync::Arc;
 
 impl Reconciler {
@@ -14,8 +19,8 @@ impl Reconciler {
             .filter(|of| !of.is_switching() && of.preparation.borrow().is_due(generation, now))?;
         let active = chain.machine.active().filter(|active| logs.is_on(active))?;
         let shared = logs.preparation.clone();
-        let is_large =
-            self.clusters.iter().any(|of| of.config.name == *active && of.partitions() > MANY_PARTITIONS);
+        let source = self.clusters.iter().find(|of| of.config.name == *active)?;
+        let is_large = source.partitions() > MANY_PARTITIONS;
         // The logs of a switch that takes its target in depend on its generation.
         let is_worth =
             |to: &&Arc<str>| is_large && (logs.is_live(to) || chain.wants_copies() || chain.is_replicated());
@@ -29,19 +34,38 @@ impl Reconciler {
         let (ends, before) = (&switch.live.get(&switch.to)?.ends, logs.logs().clone());
         switch.settled = logs.copiers.to(to).map(|_| ends.clone());
         switch.table_ends = switch.returns_tables(&before).then(|| ends.clone());
+        let (ends, forecast, events) = (ends.clone(), logs.forecast.clone(), self.events.clone());
+        // All topics of a cluster that is failing look idle, and its fence would wait behind their write.
+        let may_store = forecast.expected.is_none()
+            || source.shared.ends.polled().is_some_and(|at| now < at + OFFSETS_INTERVAL);
         shared.send_modify(|last| last.is_renewing = true);
         let (last, clock, id) = (shared.borrow().logs.clone(), self.around.clock, chain.id.clone());
         self.around.tasks.tracker.spawn_blocking(move || {
             let next = last.renewed(before, switch);
-            let topics = next.topics();
+            let logs = next.logs().clone();
+            let topics = logs.iter().count();
             shared.send_replace(Preparation::new(next, generation, [now, clock.now()]));
-            if topics != last.topics() {
+            if topics != last.logs().iter().count() {
                 tracing::debug!(
                     virtual_cluster = id.name(),
                     "a failover is prepared for {topics} idle topics"
                 );
             }
+            if may_store && forecast.is_outdated(&logs, now) {
+                events.send(Event::Expected(id, Arc::new(Expected::new(logs, ends))));
+            }
         });
         Some(())
+    }
+
+    pub(in super::super) fn on_expected(&mut self, at: usize, expected: Arc<Expected>) {
+        let is_useful = !self.follows() && !self.chains[at].holds_clients();
+        if let Some(logs) = self.chains[at].one_log.as_mut().filter(|_| is_useful) {
+            logs.forecast.renew(expected, self.around.clock.now());
+            // Otherwise a whole write is about to follow.
+            if !self.amending.hints.may_amend {
+                self.save();
+            }
+        }
     }
 }

@@ -252,6 +252,7 @@ impl Reconciler {
         logs.sync.joining.remove(&standby);
         if was.is_some() {
             logs.sync.leaving.extend(self.fleet.is_none().then_some((self.generation + 1, standby)));
+            self.amending.hurry(self.around.clock.now());
             self.decide();
         }
     }

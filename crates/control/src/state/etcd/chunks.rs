@@ -3,26 +3,30 @@
 //! A chunk ends behind a line that says so by its hash, not by its place. So a new line changes the chunk that it is in, and
 //! only that one has to be stored again.
 
-use crate::state::text::digest;
+use crate::state::checksum::digest;
 use pointsman_core::limits::ETCD_CHUNK;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The texts of chunks by their names.
+pub(super) type Chunks = BTreeMap<String, Arc<str>>;
 
 /// One line in so many ends a chunk.
 const LINES: u64 = 512;
 
 /// A part of a text, named by its content.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Chunk<'a> {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Chunk {
     pub(super) name: String,
-    pub(super) text: &'a str,
+    pub(super) text: Arc<str>,
 }
 
 /// The chunks of a text, in order. None is longer than [`ETCD_CHUNK`].
-pub(super) fn split(text: &str) -> Vec<Chunk<'_>> {
+pub(super) fn split(text: &str) -> Vec<Chunk> {
     let (mut chunks, mut from, mut at) = (Vec::new(), 0, 0);
     let mut cut = |from: &mut usize, to: usize| {
         if to > *from {
             let text = &text[*from..to];
-            chunks.push(Chunk { name: digest(text), text });
+            chunks.push(Chunk { name: digest(text), text: text.into() });
             *from = to;
         }
     };
@@ -35,7 +39,7 @@ pub(super) fn split(text: &str) -> Vec<Chunk<'_>> {
             let end = text.floor_char_boundary(from + ETCD_CHUNK);
             cut(&mut from, end);
         }
-        if hash(line).is_multiple_of(LINES) {
+        if line.len() > ETCD_CHUNK || hash(line).is_multiple_of(LINES) {
             cut(&mut from, at);
         }
     }
@@ -59,8 +63,8 @@ mod tests {
         (0..lines).map(|line| format!("  \"group-{line}\": {{ \"topic\": \"{line}@7\" }},\n")).collect()
     }
 
-    fn joined(chunks: &[Chunk<'_>]) -> String {
-        chunks.iter().map(|chunk| chunk.text).collect()
+    fn joined(chunks: &[Chunk]) -> String {
+        chunks.iter().map(|chunk| &*chunk.text).collect()
     }
 
     #[test]

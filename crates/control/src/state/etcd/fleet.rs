@@ -28,14 +28,14 @@ use super::{
 use crate::{
     clock::Clock,
     peers::Peers,
-    state::{State, StateError, lock, text},
+    state::{State, StateError, lock},
     tasks::Tasks,
 };
 use pointsman_core::{
     Now,
     config::{Config, EtcdConfig},
     fleet::{Report, RosterChange, View, facts::Journal},
-    limits::{COPY_START_WAIT, ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
+    limits::{COPY_START_WAIT, ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT},
 };
 use round::Rounds;
 use std::{future::pending, sync::Arc, time::Duration};
@@ -379,14 +379,13 @@ async fn store(
     }
 }
 
-async fn write(space: &Space, proposal: Arc<Proposal>) -> Result<(), String> {
-    let copy = proposal.clone();
-    let text = spawn_blocking(move || text::encode(&copy.state, MAX_STATE)).await;
-    let text = text.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-    let text = if proposal.is_guarded { text::guard(text) } else { text };
+async fn write(space: &Arc<Space>, proposal: Arc<Proposal>) -> Result<(), String> {
+    let (encoder, copy) = (space.clone(), proposal.clone());
+    let chunks = spawn_blocking(move || encoder.encode(&copy.state, copy.is_guarded)).await;
+    let chunks = chunks.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
     let claim = Claim::of_election(proposal.election);
     space.resume(claim, &proposal.after).await.map_err(|fault| fault.to_string())?;
-    space.store(&proposal.state, &text).await
+    space.store(&proposal.state, chunks).await
 }
 
 /// Starts a round whenever a key changes, except for chunks.

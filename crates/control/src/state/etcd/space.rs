@@ -1,9 +1,10 @@
 //! The keys below the prefix, and how they change together.
 
 use super::{
-    chunks::{Chunk, split},
+    chunks::{Chunk, Chunks},
     claim::{Claim, Claimed, Holder},
     client::Client,
+    codec::{self, Encoder},
     error::EtcdProblem,
     root::{self, Owner, Root},
     wire::{
@@ -11,21 +12,18 @@ use super::{
         read, unchanged,
     },
 };
-use crate::state::{State, text::digest};
+use crate::state::{State, checksum::digest};
 use pointsman_core::limits::{ETCD_BATCH, ETCD_CHUNK, ETCD_OPERATIONS};
 use serde_json::Value;
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    mem,
+    collections::BTreeSet,
+    io, mem,
     sync::{Mutex as SyncMutex, PoisonError},
 };
 use tokio::sync::Mutex;
 
 /// How often a reader begins again because the state was replaced meanwhile.
 const READS: usize = 5;
-
-/// The texts of chunks by their names.
-pub(super) type Chunks = BTreeMap<String, String>;
 
 #[derive(Debug)]
 pub(super) struct Space {
@@ -37,6 +35,7 @@ pub(super) struct Space {
     /// `None`: this process only reads.
     claim: SyncMutex<Option<Claim>>,
     known: Mutex<Known>,
+    encoder: SyncMutex<Encoder>,
 }
 
 /// What is in etcd, as far as this process has written or read it.
@@ -77,6 +76,7 @@ impl Space {
             own,
             claim: SyncMutex::default(),
             known: Mutex::default(),
+            encoder: SyncMutex::default(),
         }
     }
 
@@ -149,7 +149,7 @@ impl Space {
     }
 
     /// The text of the state; `None`: there is none.
-    pub(super) async fn load(&self) -> Result<Option<String>, EtcdProblem> {
+    pub(super) async fn load(&self) -> Result<Option<Vec<Chunk>>, EtcdProblem> {
         let mut known = self.known.lock().await;
         let names = self.names().await?;
         for _ in 0..READS {
@@ -179,7 +179,7 @@ impl Space {
         &self,
         entry: &Entry,
         chunks: &mut Chunks,
-    ) -> Result<Option<String>, EtcdProblem> {
+    ) -> Result<Option<Vec<Chunk>>, EtcdProblem> {
         let root = Root::parse(&entry.value()?)?;
         if let Some(difference) = self.owner.difference(&root.owner).filter(|_| !self.is_known(&root.owner)) {
             return Err(EtcdProblem::OtherFleet(difference));
@@ -189,8 +189,7 @@ impl Space {
         chunks.retain(|name, _| named.contains(name));
         let missing: Vec<&String> = named.into_iter().filter(|name| !chunks.contains_key(*name)).collect();
         self.read_chunks(&missing, chunks).await?;
-        let text: Option<String> =
-            root.chunks.iter().map(|name| chunks.get(name).map(String::as_str)).collect();
+        let text = codec::named(&root.chunks, chunks);
         if text.is_none() {
             // A chunk is missing. That is no damage if the state was replaced since.
             let again: Found = self.client.call(&read(&self.state())).await?;
@@ -224,7 +223,7 @@ impl Space {
                 if digest(&part) != **name {
                     return Err(EtcdProblem::Damaged(format!("{} was changed", self.chunk(name))));
                 }
-                chunks.insert((*name).clone(), part);
+                chunks.insert((*name).clone(), part.into());
             }
         }
         Ok(())
@@ -243,14 +242,18 @@ impl Space {
         Ok(())
     }
 
+    /// The chunks to [store](Self::store). This may take long.
+    pub(super) fn encode(&self, state: &State, is_guarded: bool) -> io::Result<Vec<Chunk>> {
+        self.encoder.lock().unwrap_or_else(PoisonError::into_inner).encode(state, is_guarded)
+    }
+
     /// Replaces the state.
-    pub(super) async fn store(&self, state: &State, text: &str) -> Result<(), String> {
+    pub(super) async fn store(&self, state: &State, chunks: Vec<Chunk>) -> Result<(), String> {
         let claim = self.claim().ok_or("this process does not use the state")?;
         let mut known = self.known.lock().await;
         self.catch_up(&mut known).await.map_err(|fault| fault.to_string())?;
         let revision = known.revision.clone().ok_or("the state was not read before")?;
         let is_ours = claim.condition(&self.leader());
-        let chunks = split(text);
         let mut batch = Batch::default();
         for chunk in &chunks {
             if known.chunks.contains(&chunk.name) || batch.names.contains(&chunk.name) {
@@ -324,7 +327,7 @@ impl Space {
 /// Adds chunks under the names that their texts have, so a damaged one stands in for none.
 pub(super) fn keep_chunks(found: &Found, chunks: &mut Chunks) {
     let parts = found.kvs.iter().filter_map(|entry| entry.value().ok());
-    chunks.extend(parts.map(|part| (digest(&part), part)));
+    chunks.extend(parts.map(|part| (digest(&part), part.into())));
 }
 
 /// Chunks for one request.
@@ -341,8 +344,8 @@ impl Batch {
         is_full && !self.operations.is_empty()
     }
 
-    fn put(&mut self, key: &str, chunk: &Chunk<'_>) {
-        self.operations.push(put(key, chunk.text));
+    fn put(&mut self, key: &str, chunk: &Chunk) {
+        self.operations.push(put(key, &chunk.text));
         self.names.insert(chunk.name.clone());
         self.bytes += chunk.text.len();
     }

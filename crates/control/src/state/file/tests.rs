@@ -75,6 +75,7 @@ fn state() -> State {
     State {
         generation: 1007,
         clusters: BTreeMap::new(),
+        hints: Default::default(),
         chains: [(ChainId::home(&name), main)].into(),
         virtual_clusters: [(name, VirtualClusterState::default())].into(),
     }
@@ -177,8 +178,28 @@ fn a_state_from_before_terms_is_of_the_first_one() {
 #[test]
 fn a_newer_format_is_not_read() {
     let (_directory, store) = store("newer");
-    let newer = br#"{"format":9,"checksum":"","state":{}}"#;
-    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 9))));
+    let newer = br#"{"format":10,"checksum":"","state":{}}"#;
+    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 10))));
+}
+
+#[test]
+fn only_the_file_that_this_process_has_written_is_amended() {
+    let ((_directory, store), [before, after]) = (store("amended"), amendment::tests::failover());
+    let meanwhile: [&dyn Fn() -> io::Result<()>; 4] =
+        [&|| Ok(()), &|| fs::remove_file(&store.path), &|| fs::write(&store.path, state().text()?), &|| {
+            FileStore::shared(&store.path).store(&before)
+        }];
+    let mut whole = before.clone();
+    whole.hints.may_amend = false;
+
+    let lines = meanwhile.map(|change| {
+        store.store(&whole).and_then(|()| store.store(&before)).and_then(|()| change()).unwrap();
+        store.store(&after).unwrap();
+        assert_eq!(store.load().unwrap(), Some(amendment::tests::plain(&after)));
+        fs::read_to_string(&store.path).unwrap().matches("amendment").count()
+    });
+
+    assert_eq!(lines, [2, 0, 0, 0]);
 }
 
 #[test]

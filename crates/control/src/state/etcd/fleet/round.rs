@@ -3,9 +3,10 @@
 use super::{
     super::{
         EtcdProblem,
+        chunks::Chunks,
         claim::{self, Holder},
-        decode,
-        space::{Chunks, Space, keep_chunks},
+        codec::Decoder,
+        space::{Space, keep_chunks},
         wire::{
             ABSENT, Entry, Fault, Found, Txn, TxnAnswer, created, delete, get, get_below, leased, put_leased,
         },
@@ -47,6 +48,7 @@ pub(super) struct Rounds {
     written: Report,
     stored: Stored,
     chunks: Chunks,
+    decoder: Decoder,
     pub(super) facts: Facts,
     /// The leases of the instances at the last reading.
     leases: BTreeSet<String>,
@@ -55,7 +57,7 @@ pub(super) struct Rounds {
 impl Rounds {
     pub(super) fn new(space: Arc<Space>, name: Arc<str>, peer: Option<Peer>) -> Self {
         let facts = Facts::new(&space.prefix, &name, peer.as_ref().map(|peer| peer.id));
-        let written = Report { peer: peer.clone(), ..Report::default() };
+        let written = Report { peer: peer.clone(), reads_amendments: true, ..Report::default() };
         let (lease, renewed, revision, stored, chunks) = Default::default();
         Self {
             space,
@@ -67,6 +69,7 @@ impl Rounds {
             written,
             stored,
             chunks,
+            decoder: Decoder::default(),
             facts,
             leases: BTreeSet::new(),
         }
@@ -138,7 +141,7 @@ impl Rounds {
 
     /// Writes and reads in one transaction. `None`: this instance is not registered, so a leader would not wait for it.
     async fn exchange(&mut self, report: &Report, journals: &Journals) -> Result<Option<[Found; 5]>, Fault> {
-        let report = Report { peer: self.peer.clone(), ..report.clone() };
+        let report = Report { peer: self.peer.clone(), reads_amendments: true, ..report.clone() };
         let (mut then, is_complete) = self.facts.writes(journals, &self.lease, report != self.written);
         // Whoever sees a fence confirmed must have the facts from before it.
         let confirmed = if is_complete { report.confirmed } else { self.written.confirmed };
@@ -201,9 +204,11 @@ impl Rounds {
         };
         if root.mod_revision != self.stored.revision {
             let Some(text) = self.space.text(root, &mut self.chunks).await? else { return Ok(false) };
-            let admits_old_releases = !is_guarded(&text);
-            let state = spawn_blocking(move || decode(&text)).await;
-            let state = state.map_err(|error| EtcdProblem::Unreadable(error.to_string()))??;
+            let admits_old_releases = !text.first().is_some_and(|first| is_guarded(&first.text));
+            let mut decoder = self.decoder.clone();
+            let decoded = spawn_blocking(move || decoder.decode(&text).map(|state| (state, decoder))).await;
+            let (state, decoder) = decoded.map_err(|error| EtcdProblem::Unreadable(error.to_string()))??;
+            self.decoder = decoder;
             self.stored =
                 Stored { state: Arc::new(state), revision: root.mod_revision.clone(), admits_old_releases };
         }
