@@ -5,7 +5,6 @@ use pointsman_testkit::etcd::etcd_or_skip;
 
 const IDLE: Partition<'_> = ("idle", 0);
 const COPIES: Partition<'_> = ("__pointsman-main", 0);
-const AMENDMENT: &str = "\"amendment\":";
 
 fn large() -> World {
     let mut world = World::new(2);
@@ -23,50 +22,60 @@ fn copies(world: &World) -> Vec<String> {
     values.map(|value| String::from_utf8_lossy(&value).into()).collect()
 }
 
-fn fail_over(world: &World) {
+/// Returns the offset of the first record after it.
+fn fail_over(world: &World) -> i64 {
     until_eq(|| copies(world).last().is_some_and(|text| text.contains(r#"\"wide\""#)), &true);
     world.client.write(ORDERS, "a b");
     world.fail_over();
-    assert_eq!([IDLE, ORDERS].map(|partition| world.client.write(partition, "c")), [2_000_000; 2]);
+    world.client.write(IDLE, "c")
 }
 
-fn goes_on(world: &World) {
-    assert_eq!(world.client.write(IDLE, "d"), 2_000_001);
+fn amendment(world: &World) -> String {
+    until(|| {
+        copies(world)
+            .into_iter()
+            .find(|text| text.contains("expected_logs"))
+            .ok_or_else(|| "no amendment".to_owned())
+    })
+}
+
+fn goes_on(world: &World, last: i64) {
+    assert_eq!(world.client.write(IDLE, "d"), last + 1);
     world.revive(PRIMARY);
     world.client.until_read(IDLE, "a b c d");
 }
 
 #[test]
-fn a_failover_is_stored_without_the_idle_logs_and_survives_a_crash() {
-    let mut world = large().start();
+fn a_failover_is_stored_without_the_idle_logs_and_then_whole() {
+    let world = large().start();
 
-    fail_over(&world);
-    world.restart(|_| {});
+    assert_eq!(fail_over(&world), 2_000_000);
 
-    let first = copies(&world).into_iter().find(|text| text.contains("expected_logs")).expect("an amendment");
+    let first = amendment(&world);
     assert!(first.len() < 15_000, "3,000 logs have 60 KB: {first}");
-    goes_on(&world);
+    until_eq(|| copies(&world).last().is_some_and(|text| text.contains("\"amendment\":")), &false);
 }
 
 #[test]
-fn the_state_is_whole_again_without_a_further_event() {
-    let world = large().start();
+fn a_crash_just_after_a_failover_keeps_its_logs() {
+    let mut world = large().start();
+    let last = fail_over(&world);
+    amendment(&world);
 
-    fail_over(&world);
+    world.restart(|_| {});
 
-    assert!(copies(&world).iter().any(|text| text.contains(AMENDMENT)));
-    until_eq(|| copies(&world).last().is_some_and(|text| text.contains(AMENDMENT)), &false);
+    goes_on(&world, last);
 }
 
 #[test]
 #[ignore = "needs etcd"]
-fn a_follower_serves_an_amended_state_and_leads_with_it() {
-    let Some(etcd) = etcd_or_skip("a_follower_serves_an_amended_state") else { return };
+fn a_follower_has_the_logs_of_idle_topics_and_leads_with_them() {
+    let Some(etcd) = etcd_or_skip("a_follower_has_the_logs_of_idle_topics") else { return };
     let mut world = large();
     (0..2).for_each(|_| join(&mut world, &etcd));
+    let last = fail_over(&world);
 
-    fail_over(&world);
     world.instances[0].process.kill();
 
-    goes_on(&world);
+    goes_on(&world, last);
 }

@@ -273,6 +273,7 @@ impl Reconciler {
             self.amending.forbid(now + amending::OLDER_RELEASE);
         }
         if self.chains.iter().any(Chain::holds_clients)
+            || self.has_unstored_switch()
             || self.virtual_clusters.iter().any(|of| of.barrier.is_some())
         {
             self.amending.hurry(now);

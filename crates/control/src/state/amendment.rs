@@ -95,6 +95,9 @@ pub(super) fn split(bytes: &[u8], limit: usize) -> Result<(&[u8], &[u8]), Unusab
     if bytes.len() > limit {
         return Err(Unusable::Damaged(format!("expected at most {limit} bytes")));
     }
+    if is_amendment(bytes) {
+        return Err(Unusable::Damaged("the state that it amends is missing".into()));
+    }
     let end = bytes.windows(END.len()).rposition(|part| part == END);
     Ok(bytes.split_at(end.map_or(bytes.len(), |at| at + END.len())))
 }

@@ -53,7 +53,7 @@ impl Written {
     fn amended(mut self, path: &Path, state: &State) -> Option<Self> {
         let line = self.amender.amend(state)?;
         let found = fs::metadata(path).ok().filter(|found| identity(found) == self.identity)?;
-        let appended = self.file.write_all(line.as_bytes()).and_then(|()| self.file.sync_data());
+        let appended = self.file.write_all(line.as_bytes()).and_then(|()| self.file.sync_all());
         appended.inspect_err(|_| drop(self.file.set_len(found.len()))).ok()?;
         Some(Self { identity: identity(&self.file.metadata().ok()?), ..self })
     }
