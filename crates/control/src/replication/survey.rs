@@ -24,7 +24,10 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{sync::oneshot, time::timeout};
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 
 /// Longest time between two searches for new topics.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -94,6 +97,10 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         entries: None,
         link: link.clone(),
     };
+    if !link.view().up.contains(&link.target.id) && !link.is_awaited() {
+        // Nothing can be copied yet. After a failover, a list of many partitions would delay the clients that are going on.
+        sleep(INTERVAL).await;
+    }
     loop {
         survey.list();
         let mut pause = INTERVAL;

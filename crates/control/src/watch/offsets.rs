@@ -192,25 +192,31 @@ impl Task {
         loop {
             let (number, begun) = (*asked.borrow_and_update(), Instant::now());
             self.refresh();
-            tokio::select! {
+            let mut next = tokio::select! {
                 () = async {
                     report(self.round().await);
                     answered.send_replace(number);
                     self.poll_policies().await;
-                } => {}
+                } => Some(begun + OFFSETS_INTERVAL),
                 // A switch does not wait for a broker that is silent in this round.
-                Some((wanted, reply)) = finals.recv() => {
-                    drop(reply.send(self.final_ends(wanted).await));
-                    continue;
+                Some(wanted) = finals.recv() => self.answer(wanted).await,
+            };
+            while let Some(at) = next.take() {
+                tokio::select! {
+                    biased;
+                    Some(wanted) = finals.recv() => next = self.answer(wanted).await,
+                    wanted = asked.changed() => if wanted.is_err() { return },
+                    () = sleep_until(at) => {}
                 }
             }
-            tokio::select! {
-                biased;
-                Some((wanted, reply)) = finals.recv() => drop(reply.send(self.final_ends(wanted).await)),
-                wanted = asked.changed() => if wanted.is_err() { return },
-                () = sleep_until(begun + OFFSETS_INTERVAL) => {}
-            }
         }
+    }
+
+    /// Returns when the next round begins; `None`: at once. A failover that avoids a long poll must not wait behind that round.
+    async fn answer(&mut self, (wanted, reply): FinalEnds) -> Option<Instant> {
+        let is_short = matches!(&wanted, Wanted::Present { known } if !known.is_empty());
+        drop(reply.send(self.final_ends(wanted).await));
+        is_short.then(|| Instant::now() + OFFSETS_INTERVAL / 4)
     }
 
     /// Asks a broker that has just answered which topics are compacted.
