@@ -154,6 +154,33 @@ fn a_placeholder_whose_name_was_lost_is_replaced() {
 }
 
 #[test]
+fn the_members_of_an_earlier_term_make_room_for_a_placeholder() {
+    let world = delaying().start();
+    world.direct[SECONDARY].members(GROUP);
+    run_group(&world, "range");
+    world.direct[SECONDARY].join(GROUP);
+
+    world.switch(SECONDARY);
+
+    until_it_has_stayed(&world);
+    until_target_has(&world, "Stable", 1);
+}
+
+#[test]
+fn another_client_stays_in_its_group_on_the_target() {
+    let world = delaying().start();
+    let other = Client::new(world.clusters[SECONDARY].addresses()[0]).with_id("other");
+    other.members(GROUP);
+    run_group(&world, "range");
+    let member = other.join(GROUP);
+
+    world.switch(SECONDARY);
+
+    other.commit_as(&member, ORDERS, 2);
+    assert_eq!(other.committed(GROUP, ORDERS), 2);
+}
+
+#[test]
 fn a_placeholder_outlasts_its_connection() {
     let world = delaying().start();
     switch(&world);

@@ -6,7 +6,10 @@
 mod coordinator;
 
 use crate::{
-    kafka::{Admin, CallError, admin::groups::Group},
+    kafka::{
+        Admin, CallError,
+        admin::groups::{Group, Member},
+    },
     tasks::Tasks,
 };
 use coordinator::{Brokers, Coordinator, STEP, Seen, is_denied, within};
@@ -162,16 +165,23 @@ impl Placeholders {
         let mut source = self.brokers(&self.source).coordinator(&target.group, None).await?;
         let (group, found) =
             tokio::try_join!(within(STEP, source.describe()), within(STEP, target.describe()))?;
+        let is_eager = group.protocol_type == "consumer" && !COOPERATIVE.contains(&&*group.assignor);
+        let is_wanted = is_eager && group.state == "Stable";
+        // Members of an earlier term stay listed until their sessions end. After the fence they may be those of the next one.
+        let is_former = |of: &Member| group.members.iter().any(|own| own.client_id == of.client_id);
         match &found.members[..] {
             [] => {}
             // Its process has ended before it knew the name. It would expire while members follow.
             [orphan] if orphan.is_placeholder() => {
                 within(STEP, target.admin().leave(&group.id, &orphan.id)).await?;
             }
+            all if is_wanted && self.members.is_forming() && all.iter().all(is_former) => {
+                within(STEP, target.admin().remove_members(&found, "the group is on another cluster"))
+                    .await?;
+            }
             _ => return Ok(None),
         }
-        let is_eager = group.protocol_type == "consumer" && !COOPERATIVE.contains(&&*group.assignor);
-        if !is_eager || group.state != "Stable" || task.ended.is_cancelled() {
+        if !is_wanted || task.ended.is_cancelled() {
             return Ok(None);
         }
         let own = target.admin().join_alone(&group).await?;
