@@ -6,6 +6,7 @@ mod combinations;
 mod commits;
 mod damage;
 mod fleet;
+mod idle_ends;
 mod late;
 mod migrated_tables;
 mod mirrored_migrations;

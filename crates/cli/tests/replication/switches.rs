@@ -200,20 +200,3 @@ fn a_failover_takes_the_prepared_logs_of_idle_topics() {
     world.revive(PRIMARY);
     world.client.until_read(idle, "a b c");
 }
-
-#[test]
-fn a_failover_among_many_idle_partitions_repeats_and_hides_no_record() {
-    let (world, idle) = (World::new(2), ("wide", 7));
-    world.direct[PRIMARY].create(idle.0, 1_001, &[]);
-    let world = world.start();
-    world.write_copied(idle, "a b");
-    world.until_reported(SECONDARY, idle, &json!({ "lag_records": 0 }));
-    world.write_copied(ORDERS, "a b");
-
-    world.fail_over();
-
-    for partition in [idle, ORDERS] {
-        let next = world.client.write(partition, "c");
-        assert_eq!(world.client.numbered(partition), format!("0:a 1:b {next}:c"));
-    }
-}

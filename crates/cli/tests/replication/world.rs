@@ -16,6 +16,8 @@ pub(super) const SECONDARY: usize = 1;
 pub(super) const TERTIARY: usize = 2;
 pub(super) const QUATERNARY: usize = 3;
 const NAMES: [&str; 4] = ["primary", "secondary", "tertiary", "quaternary"];
+const LOG: &str = "info,pointsman_control::reconcile::one_log::preparation=debug,\
+    pointsman_control::replication::lag=debug,pointsman_control::watch::offsets::final_ends=debug";
 
 pub(super) const ORDERS: Partition<'_> = ("orders", 0);
 pub(super) const TABLE: Partition<'_> = ("table", 0);
@@ -101,7 +103,7 @@ impl World {
                 self.access
             );
         }
-        let log = vec![("RUST_LOG", "info,pointsman_control::reconcile::one_log::preparation=debug".into())];
+        let log = vec![("RUST_LOG", LOG.into())];
         let instance = Instance::start_in(log, Path::new(BINARY), &self.scratch.0, admin, &text);
         self.instances.push(instance.expect("it starts"));
         self.client = Client::new(listen);

@@ -86,15 +86,14 @@ impl Reconciler {
         }
     }
 
-    /// Lists the topics of a cluster that has become active. A long list would delay its logs, so it follows them. A new leader of a fleet
-    /// may need it for the logs.
+    /// Lists the topics of a cluster that has become active. A long list would delay its logs, so it follows them.
     pub(super) fn list_topics(&mut self, at: usize) {
         let chain = &mut self.chains[at];
         let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
         let Some(active) = active else { return };
         match chain.one_log.as_mut().filter(|logs| logs.measuring().is_some() && self.fleet.is_none()) {
             Some(logs) if active.partitions() > MANY_PARTITIONS => logs.awaits_topics = true,
-            _ => active.refresher.refresh(),
+            _ => chain.list_topics(active),
         }
     }
 

@@ -40,7 +40,7 @@ struct Standing {
 struct Marks(VecDeque<(i64, Now)>);
 
 pub(super) async fn run(link: Arc<Link>) {
-    let (mut marks, begun) = (BTreeMap::new(), link.now());
+    let (mut marks, begun, mut in_use) = (BTreeMap::new(), link.now(), usize::MAX);
     loop {
         sleep(INTERVAL).await;
         let mut progress = measure(&link, &mut marks);
@@ -48,6 +48,9 @@ pub(super) async fn run(link: Arc<Link>) {
         progress.is_ready &= link.now() > begun + COPY_READY_LAG + INTERVAL
             || progress.topics.iter().all(|of| of.lag_records <= COPY_SHORT_HISTORY.unsigned_abs());
         link.progress.send_replace(progress);
+        if std::mem::replace(&mut in_use, super::ends::note_poll(&link)) != in_use {
+            tracing::debug!(cluster = &*link.target.cluster.name, "the standby has {in_use} topics in use");
+        }
     }
 }
 

@@ -116,6 +116,7 @@ impl Lanes {
         link.edit(log, |of| {
             (of.owner, of.cursor, of.batch_bytes) = (Owner::Lane, Some(copying.cursor), batch_bytes);
         });
+        link.activity().note_seen(&log.0, log.1, copying.cursor.offset);
         copying.mark(link, log);
         let lane = self.0.entry((holder.id, nodes, kind)).or_insert_with(|| {
             let (sender, added) = mpsc::unbounded_channel();
@@ -137,6 +138,12 @@ impl Lanes {
             sender
         });
         lane.send((log.clone(), copying)).map_err(|_| Fault::Transient("the copier has ended".into()))
+    }
+}
+
+impl Drop for Lane {
+    fn drop(&mut self) {
+        [&mut self.partitions, &mut self.idle].into_iter().for_each(super::ends::free_later);
     }
 }
 
@@ -381,7 +388,7 @@ impl Lane {
             for (at, (batch, after)) in self.partitions[log].cursor.window(batches).into_iter().enumerate() {
                 requests[at].push((log.clone(), batch));
                 cursors[at].push(after);
-                self.link.edit(log, |of| of.sent = of.sent.max(after.offset));
+                self.link.activity().note_sent(&log.0, log.1, after.offset);
             }
         }
         requests.retain(|batches| !batches.is_empty());

@@ -9,8 +9,12 @@ use crate::{
 use pointsman_core::{
     Now,
     cluster::Cluster,
-    fleet::facts::{Fact, Journal},
+    fleet::{
+        Activity,
+        facts::{Fact, Journal},
+    },
     groups::{Groups, members::Members},
+    limits::MANY_PARTITIONS,
     log::{
         self, ClusterId, Logs, Places, Span, Topics,
         copy::{BadBatch, Cursor},
@@ -23,7 +27,10 @@ use std::{
     collections::BTreeMap,
     future::pending,
     num::NonZero,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::{
@@ -33,7 +40,7 @@ use tokio::{
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
 /// The pause after the first failure in a row. Each further one doubles it.
-const RETRY: Duration = Duration::from_millis(50);
+pub(super) const RETRY: Duration = Duration::from_millis(50);
 const LONGEST_RETRY: Duration = Duration::from_secs(2);
 /// The pause after a fault that needs an operator.
 const RETRY_STOPPED: Duration = Duration::from_secs(10);
@@ -157,8 +164,13 @@ pub(super) struct Link {
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
     partitions: Mutex<BTreeMap<Log, Partition>>,
+    /// Whether one of them has ever had a lasting fault.
+    has_stopped: AtomicBool,
+    activity: Mutex<Activity>,
     /// Wakes the survey.
     pub(super) due: Notify,
+    /// Wakes it after [`RETRY`].
+    pub(super) failed: Notify,
     /// Wakes the delivery of late records.
     pub(super) late: Notify,
     /// Wakes the copy of commits.
@@ -180,8 +192,6 @@ pub(super) struct Partition {
     pub(super) due: Now,
     /// The end of the copy, as last checked or acknowledged.
     pub(super) cursor: Option<Cursor>,
-    /// Where the copy ends at most, if all batches have arrived that this copier has sent.
-    pub(super) sent: i64,
     /// The numbers of a long gap at the end of the copy.
     pub(super) gap: Option<[i64; 2]>,
     /// The late records before this number are delivered.
@@ -222,11 +232,6 @@ pub(super) enum Fault {
 }
 
 impl Partition {
-    /// The end of the copy, if the standby has reported it, and nothing behind it was sent.
-    pub(super) fn idle_end(&self, polled: Option<i64>) -> Option<i64> {
-        Some(self.cursor?.offset).filter(|end| polled == Some(*end) && self.sent <= *end)
-    }
-
     pub(super) fn has_lagged(&self, longest: Option<Duration>, now: Now) -> bool {
         longest.is_some_and(|longest| {
             self.is_overtaken || self.lag.min(now.saturating_sub(self.rebuilt_at)) >= longest
@@ -272,6 +277,9 @@ impl Link {
         let view = around.view.borrow().clone();
         Self {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
+            has_stopped: false.into(),
+            activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
+            failed: Notify::new(),
             source,
             target,
             around,
@@ -366,6 +374,24 @@ impl Link {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
+        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn is_large(&self) -> bool {
+        self.partitions().len() > MANY_PARTITIONS
+    }
+
+    /// The topics with a partition that needs an operator.
+    pub(super) fn stopped_topics(&self) -> Vec<Arc<str>> {
+        if !self.has_stopped.load(Ordering::Relaxed) {
+            return Vec::new();
+        }
+        let all = self.partitions();
+        let stopped = all.iter().filter(|(_, of)| matches!(of.fault, Some(Fault::Lasting(_))));
+        stopped.map(|((topic, _), _)| topic.clone()).collect()
+    }
+
     pub(super) fn edit(&self, log: &Log, edit: impl FnOnce(&mut Partition)) {
         self.partitions().get_mut(log).map(edit);
     }
@@ -407,6 +433,7 @@ impl Link {
     pub(super) fn note_stop(&self, log: &Log, why: &str) {
         if let Some(of) = self.partitions().get_mut(log).filter(|of| of.owner == Owner::Peer) {
             (of.fault, of.due) = (Some(Fault::Lasting(why.into())), self.now() + RETRY_STOPPED * 3 / 2);
+            self.has_stopped.store(true, Ordering::Relaxed);
         }
     }
 
@@ -424,6 +451,7 @@ impl Link {
     /// Gives a partition to the survey: at once, or after a fault with a pause.
     pub(super) fn give_back(&self, log: &Log, outcome: Result<(), Fault>) {
         let (cluster, (topic, partition)) = (&*self.target.cluster.name, log);
+        let survey = if outcome.is_ok() { &self.due } else { &self.failed };
         self.edit(log, |of| {
             let pause = match &outcome {
                 Ok(()) => Duration::ZERO,
@@ -439,6 +467,7 @@ impl Link {
                         tracing::error!(cluster, %topic, partition, "the copy has stopped: {why}");
                     }
                     self.tell_fleet(log, Some(why));
+                    self.has_stopped.store(true, Ordering::Relaxed);
                     RETRY_STOPPED
                 }
             };
@@ -447,7 +476,7 @@ impl Link {
             of.fault = outcome.err();
         });
         self.synchronous.iter().for_each(|(_, marks)| marks.release(log));
-        self.due.notify_one();
+        survey.notify_one();
     }
 
     /// Has to be held during a write. It never comes once a switch has begun to read the ends.
@@ -473,17 +502,8 @@ impl Link {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_partition_is_idle_only_if_its_cursor_the_poll_and_the_last_write_agree() {
-        let cursor = Some(Cursor { offset: 7, run: None, shift: 0 });
-        let end = |cursor, sent, polled| Partition { cursor, sent, ..Partition::default() }.idle_end(polled);
-        assert_eq!([end(cursor, 0, Some(7)), end(cursor, 7, Some(7))], [Some(7); 2]);
-        assert_eq!(end(cursor, 9, Some(7)), None, "a write without an answer");
-        assert_eq!([None, Some(5), Some(9)].map(|polled| end(cursor, 7, polled)), [None; 3]);
-        assert_eq!(end(None, 0, Some(7)), None);
+impl Drop for Link {
+    fn drop(&mut self) {
+        super::ends::free_later(&mut self.partitions());
     }
 }

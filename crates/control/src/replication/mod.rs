@@ -8,6 +8,7 @@
 //! | `commits.rs` | copies committed offsets |
 //! | `deletions.rs` | repeats the deletions of clients |
 //! | `lag.rs` | says how far the copy is |
+//! | `ends.rs` | finds out where it has ended |
 //! | `synchronous/` | serves the answers that wait for the copy |
 //!
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
@@ -15,6 +16,7 @@
 mod brokers;
 mod commits;
 mod deletions;
+mod ends;
 mod lag;
 mod lane;
 mod late;
@@ -33,10 +35,7 @@ pub(crate) use share::Share;
 use crate::kafka::Log;
 use link::Link;
 use pointsman_core::{
-    cluster::Cluster,
-    cluster::LogOffsets,
-    limits::{ENDS_WAIT, MANY_PARTITIONS},
-    log::ClusterId,
+    cluster::Cluster, cluster::LogOffsets, fleet::InUse, limits::ENDS_WAIT, log::ClusterId,
 };
 use std::{sync::Arc, time::Duration};
 use synchronous::Staging;
@@ -92,12 +91,12 @@ impl Copier {
         }
     }
 
-    /// Ends the copy when its writes are answered, or after [`ENDS_WAIT`]. Returns those writes.
-    pub(crate) fn end(self) -> TaskTracker {
+    /// Ends the copy when its writes are answered, or after [`ENDS_WAIT`]. Returns those writes, and what a large copy has in use.
+    pub(crate) fn end(self) -> (TaskTracker, Option<InUse>) {
         let (link, writes) = (self.0.clone(), self.0.writes.clone());
         writes.close();
         link.around.tasks.spawn(async move { _ = self.await_writes(ENDS_WAIT).await });
-        writes
+        (writes, ends::in_use(&link))
     }
 
     /// Returns whether all were answered.
@@ -122,12 +121,7 @@ impl Copier {
 
     /// The topics with a partition that needs an operator.
     pub(crate) fn stopped_topics(&self) -> Vec<Arc<str>> {
-        self.0
-            .partitions()
-            .iter()
-            .filter(|(_, of)| matches!(of.fault, Some(link::Fault::Lasting(_))))
-            .map(|((topic, _), _)| topic.clone())
-            .collect()
+        self.0.stopped_topics()
     }
 
     /// Whether a planned switch would have to wait only briefly.
@@ -143,8 +137,8 @@ impl Copier {
         lag::caught_up(self.0.clone(), patience)
     }
 
-    /// Ends the copy when its writes are answered.
-    pub(crate) fn close(self) -> impl Future<Output = CopiedEnds> + Send + use<> {
+    /// Ends the copy when its writes are answered. `elsewhere`: what other instances have in use on the standby, if that is known.
+    pub(crate) fn close(self, elsewhere: Option<InUse>) -> impl Future<Output = CopiedEnds> + Send + use<> {
         self.0.writes.close();
         async move {
             let Self(link, staging) = &self;
@@ -155,51 +149,27 @@ impl Copier {
             if let Some(patience) = patience.filter(|_| is_answered) {
                 is_answered = synchronous::complete_transactions(link, staging, patience).await;
             }
-            let mut ends =
-                timeout(ENDS_WAIT, link.target.asker.ends_beside(idle_ends(link))).await.unwrap_or_default();
+            let mut ends = timeout(ENDS_WAIT, ends::read(link, elsewhere)).await.unwrap_or_default();
             if let Some(patience) = patience {
                 let _ = timeout(patience, synchronous::complete_ends(link, &mut ends)).await;
             }
             let mut settled = if is_answered { ends.clone() } else { LogOffsets::default() };
-            for_topics(link, |topic, partitions| {
-                let read = ends.in_topic(topic);
-                let unread = partitions.iter().filter(move |(log, _)| read(log.1).is_none());
-                let cursors = Vec::from_iter(unread.filter_map(|(log, of)| Some((log.1, of.cursor?.offset))));
-                ends.set_all(topic, cursors);
+            let unsettled = ends::lacking(&link.partitions(), &settled);
+            for (log @ (topic, index), partition) in &unsettled {
+                let end = ends.get(topic, *index).or(partition.cursor.map(|of| of.offset));
+                ends.set_all(topic, end.map(|end| (*index, end)));
                 // Without a jump, copies behind this end keep their numbers.
-                if patience.is_some() && link.covers(topic) && !link.is_transactional(topic) {
-                    for (log, partition) in partitions {
-                        if let Some(end) = link.end_of_copy(log, Some(partition)) {
-                            settled.set(topic, log.1, ends.get(topic, log.1).unwrap_or(end));
-                        }
-                    }
+                if patience.is_some()
+                    && link.covers(topic)
+                    && !link.is_transactional(topic)
+                    && let Some(last) = link.end_of_copy(log, Some(partition))
+                {
+                    settled.set(topic, *index, end.unwrap_or(last));
                 }
-            });
+            }
             CopiedEnds { known: ends, settled: Some(settled) }
         }
     }
-}
-
-/// The ends on a large standby that need not be read again. In a fleet another instance may have written to any partition.
-fn idle_ends(link: &Link) -> LogOffsets {
-    let mut idle = LogOffsets::default();
-    if link.around.journal.is_none() && link.partitions().len() > MANY_PARTITIONS {
-        let polled = link.target.cluster.ends.all();
-        for_topics(link, |topic, partitions| {
-            let polled = polled.in_topic(topic);
-            idle.set_all(
-                topic,
-                partitions.iter().filter_map(|(log, of)| Some((log.1, of.idle_end(polled(log.1))?))),
-            );
-        });
-    }
-    idle
-}
-
-/// Visits each topic with its partitions. Clients wait meanwhile, so a name is looked up only once.
-fn for_topics(link: &Link, mut visit: impl FnMut(&Arc<str>, &[(&Log, &link::Partition)])) {
-    let all = link.partitions();
-    Vec::from_iter(&*all).chunk_by(|(a, _), (b, _)| a.0 == b.0).for_each(|of| visit(&of[0].0.0, of));
 }
 
 impl Drop for Copier {

@@ -7,7 +7,7 @@ use super::{
     brokers::Brokers,
     commits,
     lane::{Copying, FIRST_IDLE_AFTER, Lanes},
-    link::{Change, Fault, Link, Owner, Partition, Request},
+    link::{Change, Fault, Link, Owner, Partition, RETRY, Request},
     topics::{SETTINGS_ROUND, Settings, Topics},
 };
 use crate::kafka::Log;
@@ -24,10 +24,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    sync::oneshot,
-    time::{sleep, timeout},
-};
+use tokio::{sync::oneshot, time::sleep};
 
 /// Longest time between two searches for new topics.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -110,7 +107,23 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
                 link.partitions().values().filter(|of| of.owner == Owner::Survey).map(|of| of.due).min();
             pause = next.map_or(pause, |next| next.saturating_sub(link.now()).min(pause));
         }
-        let _ = timeout(pause, link.due.notified()).await;
+        rest(&link, pause).await;
+    }
+}
+
+/// Waits for work. A round visits all partitions, so it keeps out of the way of a failover.
+async fn rest(link: &Link, longest: Duration) {
+    let retry = async {
+        link.failed.notified().await;
+        sleep(RETRY).await;
+    };
+    tokio::select! {
+        () = link.due.notified() => {}
+        () = retry => {}
+        () = sleep(longest) => {}
+    }
+    if link.is_large() && !link.is_up() {
+        sleep(INTERVAL).await;
     }
 }
 

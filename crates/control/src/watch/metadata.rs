@@ -120,6 +120,15 @@ impl Refresher {
         self.stale.news.notify_one();
     }
 
+    /// [`refresh`](Self::refresh) after a pause.
+    pub(crate) fn refresh_after(&self, pause: Duration) {
+        let (look_up, due) = (self.lookups(), Instant::now() + pause);
+        self.tasks.spawn(async move {
+            sleep_until(due).await;
+            look_up(&[]);
+        });
+    }
+
     /// Polls all topics at once when it is awaited, and ends with that poll, also if no broker answers.
     pub(crate) fn poll(&self) -> impl Future<Output = ()> + Send + use<> {
         let stale = self.stale.clone();

@@ -27,7 +27,7 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     sync::Arc,
 };
 use tokio::{
@@ -38,6 +38,8 @@ use tokio::{
 
 /// Number of first offsets in a poll. They change slowly.
 const STARTS_POLL: usize = OFFSETS_POLL / 10;
+/// The ends of no earlier round count for a switch.
+const STEADY_ROUNDS: usize = 16;
 
 /// A request for the end offsets of all partitions, and who gets them.
 type FinalEnds = (Wanted, oneshot::Sender<LogOffsets>);
@@ -86,7 +88,7 @@ impl Poller {
             brokers: BTreeMap::new(),
             kept: HashMap::new(),
             full_round: None,
-            steady_rounds: 0,
+            steady_rounds: VecDeque::new(),
             policies: policies::Policies::default(),
         };
         tasks.spawn(task.run(asked, answered, asked_finals, report));
@@ -123,12 +125,17 @@ impl Asker {
 
     /// The same with one poll, for a cluster that the chain's producers do not write to.
     pub(crate) fn present_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends_beside(LogOffsets::default())
+        self.ends(Wanted::Present)
     }
 
-    /// As [`Self::present_ends`], but the `known` ones are not read again, unless a broker may have lost records since its last poll.
-    pub(crate) fn ends_beside(&self, known: LogOffsets) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Present { known })
+    /// As [`Self::present_ends`], but ends of `idle` topics that were polled `since` then are not read again, unless a broker may have
+    /// lost records afterwards.
+    pub(crate) fn ends_beside(
+        &self,
+        idle: BTreeSet<Arc<str>>,
+        since: Now,
+    ) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Beside { idle, since })
     }
 
     fn ends(&self, wanted: Wanted) -> impl Future<Output = LogOffsets> + use<> {
@@ -150,8 +157,8 @@ struct Task {
     kept: HashMap<NodeId, (Address, Connection)>,
     /// When the last round began and ended, if it has read the ends of all logs.
     full_round: Option<(Now, Instant)>,
-    /// The rounds in a row in which every leader of this topology has answered.
-    steady_rounds: usize,
+    /// The rounds in a row in which every leader of this topology has answered: when each began, and the reads of the ends before it.
+    steady_rounds: VecDeque<(Now, i64)>,
     policies: policies::Policies,
 }
 
@@ -214,7 +221,7 @@ impl Task {
 
     /// Returns when the next round begins; `None`: at once. A failover that avoids a long poll must not wait behind that round.
     async fn answer(&mut self, (wanted, reply): FinalEnds) -> Option<Instant> {
-        let is_short = matches!(&wanted, Wanted::Present { known } if !known.is_empty());
+        let is_short = matches!(&wanted, Wanted::Beside { .. });
         drop(reply.send(self.final_ends(wanted).await));
         is_short.then(|| Instant::now() + OFFSETS_INTERVAL / 4)
     }
@@ -239,7 +246,7 @@ impl Task {
         if topology.revision == self.revision {
             return;
         }
-        (self.revision, self.steady_rounds) = (topology.revision, 0);
+        (self.revision, self.steady_rounds) = (topology.revision, VecDeque::new());
         let mut led = led(&topology);
         let before = std::mem::take(&mut self.brokers);
         for (node, broker) in topology.brokers.iter().filter(|(_, b)| b.listed) {
@@ -260,6 +267,8 @@ impl Task {
         let mut led = LeaderCheck::default();
         let (begun, mut complete) = (self.clock.now(), !self.brokers.is_empty());
         self.full_round = None;
+        self.steady_rounds.drain(..self.steady_rounds.len().saturating_sub(STEADY_ROUNDS));
+        let reads = self.ends.reads();
         let mut asked = JoinSet::new();
         for (node, broker) in &mut self.brokers {
             let (node, address, logs) = (*node, broker.address.clone(), broker.logs.clone());
@@ -301,7 +310,10 @@ impl Task {
                 Err(_) => tracing::debug!(broker = %address, "no end offsets within {OFFSETS_INTERVAL:?}"),
             }
         }
-        self.steady_rounds = if complete && led.refused == 0 { self.steady_rounds + 1 } else { 0 };
+        match complete && led.refused == 0 {
+            true => self.steady_rounds.push_back((begun, reads)),
+            false => self.steady_rounds.clear(),
+        }
         if complete {
             self.ends.set_polled(begun);
             let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();

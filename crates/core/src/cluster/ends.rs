@@ -85,6 +85,16 @@ impl LogEndOffsets {
         known.ends.get(topic, partition).filter(|_| known.read_in.get(topic, partition) > Some(reads))
     }
 
+    /// [`end_after`](Self::end_after) for all partitions of these topics.
+    pub fn ends_after<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>, reads: i64) -> LogOffsets {
+        let (known, mut ends) = (self.known(), LogOffsets::default());
+        for topic in topics {
+            let read_in = known.read_in.in_topic(topic);
+            ends.set_all(topic, known.ends.of(topic).filter(|(index, _)| read_in(*index) > Some(reads)));
+        }
+        ends
+    }
+
     /// Whether a topic holds records, as far as is known: a partition that was not polled yet may.
     pub fn holds_records(&self, topic: &str, partitions: usize) -> bool {
         let known = self.known();
@@ -113,5 +123,20 @@ impl LogEndOffsets {
     /// All end offsets as of now, bounded by [`limits::SWITCH_POINT`].
     pub fn freeze(&self) -> LogOffsets {
         self.known().ends.first(limits::SWITCH_POINT)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_end_that_a_later_poll_has_missed_is_not_recent() {
+        let (ends, [a, b]) = (LogEndOffsets::default(), ["a".into(), "b".into()]);
+        ends.take_ends([(&a, 0, 5), (&a, 1, 6)].into_iter());
+        let reads = ends.reads();
+        ends.take_ends([(&a, 1, 6), (&b, 0, 7)].into_iter());
+
+        assert_eq!(Vec::from_iter(ends.ends_after([&a].into_iter(), reads).known()), [(&a, 1, 6)]);
     }
 }

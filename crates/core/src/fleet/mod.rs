@@ -12,6 +12,7 @@
 //!
 //! Times in this module are boot times, which go on while a machine is suspended.
 
+mod activity;
 mod admission;
 pub mod channel;
 mod digests;
@@ -26,6 +27,7 @@ mod slots;
 #[cfg(test)]
 mod tests;
 
+pub use activity::{Activity, Copying, InUse};
 pub use digests::{DifferingPart, Digests};
 pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};

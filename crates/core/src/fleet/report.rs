@@ -3,6 +3,7 @@
 //! Unknown fields are ignored and missing ones have defaults, so that releases can differ during an upgrade.
 
 use super::{
+    activity::InUse,
     digests::Digests,
     roster::{Peer, PeerId},
 };
@@ -65,6 +66,9 @@ pub struct Report {
     /// The hashes of the synchronous topics that have had a transaction. The leader copies those.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub transactional: BTreeSet<u32>,
+    /// By chain and standby: what the copiers had in use that a fence has ended. It has copied nothing since.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub in_use: BTreeMap<Arc<str>, BTreeMap<Arc<str>, InUse>>,
     /// The highest roll call that it has begun or read; `None`: its release answers none.
     pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.
@@ -97,6 +101,11 @@ pub struct RoutingReport {
 }
 
 impl Report {
+    /// Whether it has replication on a chain.
+    pub fn copies_chain(&self, chain: &str) -> bool {
+        self.copies.iter().flatten().any(|name| **name == *chain)
+    }
+
     /// Its vote on the routing of a virtual cluster.
     pub fn routing_of(&self, virtual_cluster: &str) -> Option<&RoutingReport> {
         self.routing.as_ref()?.get(virtual_cluster)

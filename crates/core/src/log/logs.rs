@@ -17,6 +17,9 @@ struct TopicLogs {
     logs: Arc<[Log]>,
     /// As it is stored. Clients wait for several writes of the state at a switch, and most topics are the same in all.
     text: OnceLock<Arc<RawValue>>,
+    /// Clients would wait for a search for these too.
+    has_void_tail: bool,
+    awaits_end: bool,
 }
 
 impl PartialEq for TopicLogs {
@@ -67,12 +70,19 @@ impl Logs {
 
     /// Whether a standby has a [void](super::Places::is_void) tail.
     pub fn has_void_tails(&self) -> bool {
-        self.iter().flat_map(|(_, logs)| logs.iter()).flat_map(Log::all_places).any(|of| of.is_void)
+        self.0.values().any(|of| of.has_void_tail)
+    }
+
+    /// The topics with a log that [awaits its end](Log::awaits_end).
+    pub fn awaiting_ends(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<[Log]>)> {
+        self.0.iter().filter(|(_, of)| of.awaits_end).map(|(topic, of)| (topic, &of.logs))
     }
 
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
-        self.0.insert_mut(topic, TopicLogs { logs, text: OnceLock::new() });
+        let has_void_tail = logs.iter().flat_map(Log::all_places).any(|of| of.is_void);
+        let awaits_end = logs.iter().any(Log::awaits_end);
+        self.0.insert_mut(topic, TopicLogs { logs, text: OnceLock::new(), has_void_tail, awaits_end });
     }
 
     /// Takes the logs of a topic with their text from `other`. Returns whether that has any.

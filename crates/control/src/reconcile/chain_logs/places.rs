@@ -3,8 +3,9 @@
 use super::ChainLogs;
 use crate::replication::{Change, CopiedEnds, Copier, Hold, View};
 use pointsman_core::{
+    Now,
     failover::moves::Step,
-    fleet::facts::Fact,
+    fleet::{Copying, InUse, facts::Fact},
     limits::{COPY_REQUEST, ENDS_WAIT},
     log::{ClusterId, Log, Places, SeenDeletions, migration::Placements},
 };
@@ -31,6 +32,9 @@ pub(crate) struct Copiers {
     pub(crate) storing: Vec<(u64, oneshot::Sender<()>)>,
     /// The writes of copiers that a fence has ended.
     pub(crate) ending: Vec<TaskTracker>,
+    /// What they had in use, by standby, until the next copier starts.
+    pub(crate) in_use: BTreeMap<Arc<str>, InUse>,
+    pub(crate) others: Copying,
     /// What the clients of this instance have deleted, and those of the others.
     pub(crate) deleted: Arc<SeenDeletions>,
     pub(crate) reported: SeenDeletions,
@@ -52,16 +56,28 @@ impl Copiers {
         topics.filter(|topic| wants(topic) && !stopped.contains(*topic)).cloned().collect()
     }
 
+    /// On a follower: ends those that copy from another cluster than the active one.
+    pub(crate) fn end_fenced(&mut self, active: Option<&Arc<str>>, now: Now) {
+        for copier in self.running.extract_if(.., |copier| active != Some(&copier.clusters()[0].name)) {
+            let (standby, (writes, own)) = (copier.clusters()[1].name.clone(), copier.end());
+            let in_use = own.map(|own| own.with(&self.others.of_former(now)));
+            self.in_use.extend(in_use.filter(InUse::fits_report).map(|in_use| (standby, in_use)));
+            self.ending.push(writes);
+        }
+    }
+
     /// Their part in a move, before its logs are made. In place, late records are delivered. Otherwise all copies end, and the result is where the
     /// logs on `to` end.
     pub(crate) fn settle(
         &mut self,
         to: &str,
         is_in_place: bool,
+        elsewhere: Option<InUse>,
     ) -> impl Future<Output = CopiedEnds> + Send + use<> {
         let hold = self.hold.take().filter(|_| is_in_place);
         let ended = if is_in_place { Vec::new() } else { std::mem::take(&mut self.running) };
-        let closed = ended.into_iter().find(|copier| *copier.clusters()[1].name == *to).map(Copier::close);
+        let closed = ended.into_iter().find(|copier| *copier.clusters()[1].name == *to);
+        let closed = closed.map(|copier| copier.close(elsewhere));
         async move {
             if let Some(reply) = hold {
                 let (release, released) = oneshot::channel();

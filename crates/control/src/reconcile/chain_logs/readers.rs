@@ -94,7 +94,7 @@ impl ChainLogs {
     pub(in super::super) fn has_awaited_end(&mut self, active: &ClusterMonitor) -> bool {
         let (ends, reads) = (&active.shared.ends, active.shared.ends.reads());
         let Some(before) = self.awaited_at.filter(|before| *before != reads) else { return false };
-        let present = self.logs.iter().filter(|(topic, _)| !self.logs.has_left(topic));
+        let present = self.logs.awaiting_ends().filter(|(topic, _)| !self.logs.has_left(topic));
         let awaited = present.flat_map(|(topic, logs)| {
             (0..).zip(logs.iter()).filter(|(_, log)| log.awaits_end()).map(move |(index, _)| (topic, index))
         });

@@ -189,7 +189,7 @@ impl Chain {
             drop(old.poller.asker().poll());
         }
         if self.machine.since() != since {
-            self.machine.active().and_then(find).into_iter().for_each(|active| active.refresher.refresh());
+            self.machine.active().and_then(find).into_iter().for_each(|active| self.list_topics(active));
             let ends_fence = was_fenced && self.machine.active().is_some();
             if let Some(passthrough) = self.passthrough.as_mut().filter(|_| !ends_fence) {
                 passthrough.planned = self.machine.planned().is_some();

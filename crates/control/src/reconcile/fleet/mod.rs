@@ -436,6 +436,7 @@ impl Reconciler {
                     .collect(),
             ),
             transactional: self.transactional_topics(),
+            in_use: self.topics_in_use(),
             roll_call: Some(fleet.relay.roll_call()),
             migrations: fleet.migrations.notice.clone(),
         };

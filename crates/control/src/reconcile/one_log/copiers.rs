@@ -6,10 +6,10 @@ use crate::{clock::Clock, reconcile::chain::Chain};
 use pointsman_core::{
     cluster::{health::Standing, topology::is_internal},
     config::Replication,
-    fleet::{Permission, Report},
+    fleet::{InUse, Permission, Report},
     log::{ClusterId, Logs},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
 
 impl Chain {
@@ -24,6 +24,7 @@ impl Reconciler {
     pub(super) fn run_copiers(&mut self, at: usize) {
         if self.chains[at].wants_copies() {
             self.note_deletions(at);
+            self.note_copying(at);
         }
         let view = self.view_for_copiers(at);
         let Some(logs) = &mut self.chains[at].one_log else { return };
@@ -46,6 +47,7 @@ impl Reconciler {
         let Some(logs) = &mut self.chains[at].one_log else { return };
         logs.copiers.storing = storing;
         let Some(mut pairs) = pairs else { return };
+        logs.copiers.in_use.clear();
         logs.copiers.running.retain(|copier| pairs.iter().any(|pair| copier.serves(pair)));
         pairs.retain(|pair| !logs.copiers.running.iter().any(|copier| copier.serves(pair)));
         let mut started = pairs
@@ -61,9 +63,9 @@ impl Reconciler {
         let (follows, mut writes) = (self.follows(), Vec::new());
         for Chain { machine, one_log, .. } in &mut self.chains {
             let Some(logs) = one_log else { continue };
-            let is_fenced =
-                |copier: &mut Copier| follows && machine.active() != Some(&copier.clusters()[0].name);
-            logs.copiers.ending.extend(logs.copiers.running.extract_if(.., is_fenced).map(Copier::end));
+            if follows {
+                logs.copiers.end_fenced(machine.active(), self.around.clock.now());
+            }
             logs.copiers.ending.retain(|writes| !writes.is_empty());
             writes.extend_from_slice(&logs.copiers.ending);
         }
@@ -71,6 +73,33 @@ impl Reconciler {
             for writes in writes {
                 writes.wait().await;
             }
+        }
+    }
+
+    /// See [`Report::in_use`].
+    pub(in super::super) fn topics_in_use(&self) -> BTreeMap<Arc<str>, BTreeMap<Arc<str>, InUse>> {
+        let all =
+            self.chains.iter().filter_map(|of| Some((of.id.name(), &of.one_log.as_ref()?.copiers.in_use)));
+        all.filter(|(_, of)| !of.is_empty()).map(|(name, of)| (name.into(), of.clone())).collect()
+    }
+
+    /// After a fence: what other instances have in use on a standby; `None`: one of them has not reported that.
+    pub(super) fn in_use_elsewhere(&mut self, at: usize, standby: &str) -> Option<InUse> {
+        self.note_copying(at);
+        let (chain, fence) = (&self.chains[at], self.fleet.as_ref().map_or(0, |of| of.chains[at].passed));
+        let former = chain.one_log.as_ref()?.copiers.others.of_former(self.around.clock.now());
+        self.others().try_fold(former, |all, (_, report)| match report.copies_chain(chain.id.name()) {
+            _ if !(1..=report.confirmed).contains(&fence) => None,
+            true => Some(all.with(report.in_use.get(chain.id.name())?.get(standby)?)),
+            false => Some(all),
+        })
+    }
+
+    fn note_copying(&mut self, at: usize) {
+        let others = self.others().filter(|(_, report)| report.copies_chain(self.chains[at].id.name()));
+        let others = others.map(|(name, _)| name.clone()).collect();
+        if let Some(logs) = &mut self.chains[at].one_log {
+            logs.copiers.others.note(others, self.around.clock.now());
         }
     }
 
@@ -140,7 +169,7 @@ impl Reconciler {
     /// How the instances divide a chain's partitions; `None`: nothing is copied yet, and one of them does not agree.
     fn share(&self, chain: &Chain, logs: &Logs) -> Option<Share> {
         let Some(fleet) = &self.fleet else { return Some(Share::alone()) };
-        let copies = |report: &Report| report.copies.iter().flatten().any(|name| **name == *chain.id.name());
+        let copies = |report: &Report| report.copies_chain(chain.id.name());
         let agrees = |report: &Report| {
             copies(report) || (report.copies.is_some() && !report.chains.contains_key(chain.id.name()))
         };

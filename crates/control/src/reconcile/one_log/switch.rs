@@ -3,14 +3,14 @@
 //! Clients wait meanwhile. Each read has a deadline, because traffic is more important than exact numbers: without them a log gets more room.
 
 use super::{
-    super::{chain::Chain, events::Event, publish, reconciler::Reconciler},
+    super::{chain::Chain, cluster::ClusterMonitor, events::Event, publish, reconciler::Reconciler},
     members::can_switch,
-    plan::{Plan, report_passed_over},
+    plan::{Plan, deleted, report_passed_over},
 };
-use crate::reconcile::chain_logs::SwitchedLogs;
+use crate::reconcile::chain_logs::{ChainLogs, SwitchedLogs};
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
-    limits::{ENDS_WAIT, FENCE_WAIT},
+    limits::{ENDS_WAIT, FENCE_WAIT, MANY_PARTITIONS},
     log::{Logs, synchronous::Rule},
 };
 use std::time::Duration;
@@ -18,6 +18,19 @@ use tokio::time::timeout;
 
 /// The leader of a fleet distrusts the end offsets of a cluster that it has not reached for so long: other instances may have used it since.
 const ENDS_TRUSTED: Duration = Duration::from_secs(5);
+
+impl Chain {
+    /// Lists the topics of a cluster that has become active. A long list follows when clients have gone on, unless a topic with a log is unknown.
+    pub(in super::super) fn list_topics(&self, active: &ClusterMonitor) {
+        let knows_all = |logs: &ChainLogs| {
+            logs.id(&active.config.name).is_some_and(|id| deleted(logs, id, active).is_empty())
+        };
+        match active.partitions() > MANY_PARTITIONS && self.one_log.as_ref().is_some_and(knows_all) {
+            true => active.refresher.refresh_after(FENCE_WAIT),
+            false => active.refresher.refresh(),
+        }
+    }
+}
 
 impl Reconciler {
     /// Opens the logs on the cluster that has just become active, if they are open on another one. Until that is stored, no cluster serves.
@@ -65,6 +78,7 @@ impl Reconciler {
         self.exchange_logs();
         self.report_switch(at, to);
         self.keep_former_commits(at, now);
+        let elsewhere = self.in_use_elsewhere(at, to);
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
         let plan = self.plan(at, to, generation);
@@ -94,7 +108,7 @@ impl Reconciler {
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
         // Another instance confirms the fence after this time, also with copies in flight.
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
-        let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);
+        let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere);
         let prepared = logs.preparation.borrow().logs.clone();
         self.around.tasks.spawn(async move {
             let mut copied = std::pin::pin!(copied);

@@ -103,7 +103,7 @@ async fn write_records(
         let expected = Vec::from_iter(due.iter().map(|(_, cursor, _)| cursor.offset));
         let request = Vec::from_iter(due.iter_mut().map(|(log, cursor, batches)| {
             let Batch { bytes, count, has_fillers } = batches.remove(0);
-            link.edit(log, |of| of.sent = i64::MAX);
+            link.activity().note_sent(&log.0, log.1, i64::MAX);
             (log.clone(), cursor.append(bytes, count, has_fillers))
         }));
         check_permit(link)?;

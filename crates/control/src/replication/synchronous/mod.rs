@@ -59,10 +59,9 @@ pub(super) fn start(link: &Arc<Link>) {
 
 /// Polls the standby until it has reported the end of each covered copy. A resent batch is recognised only before that end.
 pub(super) async fn complete_ends(link: &Link, ends: &mut LogOffsets) {
-    let mut missing = Vec::from_iter(link.partitions().keys().cloned());
-    missing.retain(|log| {
-        ends.get(&log.0, log.1).is_none() && link.covers(&log.0) && link.whole_place(log).is_some()
-    });
+    let mut missing =
+        Vec::from_iter(super::ends::lacking(&link.partitions(), ends).into_iter().map(|of| of.0));
+    missing.retain(|log| link.covers(&log.0) && link.whole_place(log).is_some());
     while !missing.is_empty() {
         (link.target.look_up)(&[]);
         tokio::time::sleep(ENDS_PAUSE).await;

@@ -119,6 +119,7 @@ impl Watcher {
             let Some(answer) = answers.remove(&of.0) else { continue };
             outcome = outcome.and(side.part(Some(answer)).map(Fetched::from).and_then(|fetched| {
                 self.ends.insert((*of).clone(), fetched.end);
+                link.activity().note_seen(&of.0.0, of.0.1, fetched.end);
                 for batch in fetched.batches()? {
                     let is_placed =
                         Run::of(&batch.header).is_some_and(|(_, meant)| meant == batch.header.base_offset);

@@ -9,7 +9,7 @@ use pointsman_core::{
     limits::{ENDS_WAIT, OFFSETS_INTERVAL, OFFSETS_POLL},
 };
 use pointsman_socket::Dialer;
-use std::time::Duration;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep_until, timeout_at},
@@ -21,8 +21,10 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// Which ends a switch needs.
 #[derive(Debug)]
 pub(super) enum Wanted {
-    /// Those of one poll, which leaves out the `known` ones.
-    Present { known: LogOffsets },
+    /// Those of one poll.
+    Present,
+    /// See [`Asker::ends_beside`](super::Asker::ends_beside).
+    Beside { idle: BTreeSet<Arc<str>>, since: Now },
     /// Those that two polls agree on. `quiet_since`: since when no produce has been in flight.
     Settled { quiet_since: Option<Now> },
 }
@@ -37,10 +39,14 @@ impl Task {
         let deadline = Instant::now() + ENDS_WAIT;
         let quiet_since = match wanted {
             Wanted::Settled { quiet_since } => quiet_since,
-            Wanted::Present { known } if !known.is_empty() && self.is_steady() => {
+            Wanted::Beside { idle, since } => {
+                let first = self.steady_rounds.iter().find(|(begun, _)| *begun >= since);
+                let known =
+                    first.map(|(_, reads)| self.ends.ends_after(idle.iter(), *reads)).unwrap_or_default();
+                tracing::debug!("the ends of {} idle partitions are known", known.known().count());
                 return self.ends_beside(known, deadline).await;
             }
-            Wanted::Present { .. } => {
+            Wanted::Present => {
                 let (begun, ends) = (self.clock.now(), self.all_ends(deadline).await);
                 let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
                 self.full_round = (ends.known().count() == all).then(|| (begun, Instant::now()));
@@ -60,11 +66,6 @@ impl Task {
             read_at = Instant::now();
         }
         ends
-    }
-
-    /// Whether every log has been polled since a broker last failed, or a leader changed.
-    fn is_steady(&self) -> bool {
-        self.brokers.values().all(|broker| broker.logs.len().div_ceil(OFFSETS_POLL) <= self.steady_rounds)
     }
 
     async fn all_ends(&mut self, deadline: Instant) -> LogOffsets {
