@@ -18,6 +18,8 @@ use tokio::time::timeout;
 
 /// The leader of a fleet distrusts the end offsets of a cluster that it has not reached for so long: other instances may have used it since.
 const ENDS_TRUSTED: Duration = Duration::from_secs(5);
+/// Between two polls of the ends. Together they can keep all threads of a small broker from its clients.
+const LIST_AFTER: Duration = Duration::from_millis(500);
 
 impl Chain {
     /// Lists the topics of a cluster that has become active. A long list follows when clients have gone on, unless a topic with a log is unknown.
@@ -26,7 +28,7 @@ impl Chain {
             logs.id(&active.config.name).is_some_and(|id| deleted(logs, id, active).is_empty())
         };
         match active.partitions() > MANY_PARTITIONS && self.one_log.as_ref().is_some_and(knows_all) {
-            true => active.refresher.refresh_after(FENCE_WAIT),
+            true => active.refresher.refresh_after(LIST_AFTER),
             false => active.refresher.refresh(),
         }
     }
