@@ -2,14 +2,8 @@
 
 use super::link::{Link, Partition};
 use crate::kafka::Log;
-use pointsman_core::{
-    cluster::LogOffsets,
-    fleet::InUse,
-    limits::{MANY_PARTITIONS, OFFSETS_INTERVAL},
-    observe::replication::CopyState,
-};
+use pointsman_core::{cluster::LogOffsets, fleet::InUse, observe::replication::CopyState};
 use std::collections::{BTreeMap, BTreeSet};
-use tokio::{runtime::Handle, time::sleep};
 
 /// Reads them. `elsewhere`: what other instances have in use; `None`: any topic.
 pub(super) async fn read(link: &Link, elsewhere: Option<InUse>) -> LogOffsets {
@@ -52,19 +46,6 @@ pub(super) fn lacking(all: &BTreeMap<Log, Partition>, ends: &LogOffsets) -> Vec<
         next = all.range(..&first).next_back();
     }
     found
-}
-
-/// Frees a large table when clients have gone on.
-pub(super) fn free_later<T: Send + 'static>(table: &mut BTreeMap<Log, T>) {
-    if table.len() > MANY_PARTITIONS
-        && let Ok(runtime) = Handle::try_current()
-    {
-        let table = std::mem::take(table);
-        runtime.spawn(async move {
-            sleep(OFFSETS_INTERVAL).await;
-            drop(table);
-        });
-    }
 }
 
 #[cfg(test)]

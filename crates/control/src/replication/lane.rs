@@ -2,7 +2,7 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
-    link::{Fault, Link, Owner},
+    link::{Fault, Link, Owner, free_later},
     synchronous::Staging,
 };
 use crate::kafka::{CallError, Log};
@@ -143,7 +143,7 @@ impl Lanes {
 
 impl Drop for Lane {
     fn drop(&mut self) {
-        [&mut self.partitions, &mut self.idle].into_iter().for_each(super::ends::free_later);
+        [&mut self.partitions, &mut self.idle].into_iter().for_each(free_later);
     }
 }
 

@@ -14,7 +14,7 @@ use pointsman_core::{
         facts::{Fact, Journal},
     },
     groups::{Groups, members::Members},
-    limits::MANY_PARTITIONS,
+    limits::{MANY_PARTITIONS, OFFSETS_INTERVAL},
     log::{
         self, ClusterId, Logs, Places, Span, Topics,
         copy::{BadBatch, Cursor},
@@ -34,8 +34,9 @@ use std::{
     time::Duration,
 };
 use tokio::{
+    runtime::Handle,
     sync::{Notify, oneshot, watch},
-    time::sleep_until,
+    time::{sleep, sleep_until},
 };
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
@@ -502,8 +503,21 @@ impl Link {
     }
 }
 
+/// Frees a large table when clients have gone on.
+pub(super) fn free_later<T: Send + 'static>(table: &mut BTreeMap<Log, T>) {
+    if table.len() > MANY_PARTITIONS
+        && let Ok(runtime) = Handle::try_current()
+    {
+        let table = std::mem::take(table);
+        runtime.spawn(async move {
+            sleep(OFFSETS_INTERVAL).await;
+            drop(table);
+        });
+    }
+}
+
 impl Drop for Link {
     fn drop(&mut self) {
-        super::ends::free_later(&mut self.partitions());
+        free_later(&mut self.partitions());
     }
 }
