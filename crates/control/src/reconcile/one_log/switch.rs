@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 /// The leader of a fleet distrusts the end offsets of a cluster that it has not reached for so long: other instances may have used it since.
 const ENDS_TRUSTED: Duration = Duration::from_secs(5);
-/// Between two polls of the ends. Together they can keep all threads of a small broker from its clients.
+/// Between two polls of the ends, so that a broker does not work on both at once.
 const LIST_AFTER: Duration = Duration::from_millis(500);
 
 impl Chain {
