@@ -109,3 +109,36 @@ fn a_group_stays_when_a_cluster_returns_and_its_commits_reach_that_cluster() {
     };
     until_eq(commit, &3);
 }
+
+#[test]
+fn members_that_block_a_standby_are_removed_unless_they_return_or_another_chain_has_it() {
+    let mut world = World::new(3);
+    world.main += ", routes: [{ topics: 'new-*', chain: [tertiary, primary] }]";
+    world.direct[PRIMARY].write(ORDERS, "a b c");
+    let world = world.start();
+    for standby in &world.direct[1..] {
+        standby.until_read(ORDERS, "a b c");
+    }
+    for group in [GROUP, "witness"] {
+        world.client.commit(group, ORDERS, 1);
+        until_copied(&world, group, 1);
+    }
+    let block = |group: &str, offset: i64| {
+        let member = world.direct[SECONDARY].join(group);
+        world.client.commit(group, ORDERS, offset);
+        member
+    };
+    let on_shared = world.direct[TERTIARY].join(GROUP);
+
+    block(GROUP, 2);
+
+    until_copied(&world, GROUP, 2);
+    world.until_logged("members are removed from a standby");
+    let returned = block(GROUP, 3);
+    block("witness", 2);
+    until_copied(&world, "witness", 2);
+    assert_eq!(
+        [world.direct[SECONDARY].heartbeat(&returned), world.direct[TERTIARY].heartbeat(&on_shared)],
+        [0, 0]
+    );
+}

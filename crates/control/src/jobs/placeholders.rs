@@ -176,8 +176,7 @@ impl Placeholders {
                 within(STEP, target.admin().leave(&group.id, &orphan.id)).await?;
             }
             all if is_wanted && self.members.is_forming() && all.iter().all(is_former) => {
-                within(STEP, target.admin().remove_members(&found, "the group is on another cluster"))
-                    .await?;
+                within(STEP, target.admin().remove_from_standby(&self.target.name, &found)).await?;
             }
             _ => return Ok(None),
         }

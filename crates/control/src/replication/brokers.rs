@@ -3,7 +3,10 @@
 use super::link::{Fault, Side};
 use crate::kafka::{
     Admin, CallError, Connection, Log,
-    admin::offsets::{END, START},
+    admin::{
+        groups::{Group, Protocol},
+        offsets::{END, START},
+    },
 };
 use pointsman_core::{
     limits::{COPY_PARTITION_BYTES, COPY_REQUEST},
@@ -59,6 +62,21 @@ impl Side {
     pub(super) fn part<T>(&self, part: Option<Result<T, CallError>>) -> Result<T, Fault> {
         part.ok_or_else(|| self.transient("a response lacks the partition"))?
             .map_err(|error| self.fault(&error))
+    }
+
+    /// A group of either protocol; `None`: it has no members.
+    pub(super) async fn members(
+        &self,
+        coordinator: &mut Admin<'_>,
+        group: &str,
+    ) -> Result<Option<Group>, Fault> {
+        for protocol in [Protocol::Classic, Protocol::Heartbeat] {
+            let described = self.ask(coordinator.describe(protocol, &[group.to_owned()])).await?.pop();
+            if let Some(found) = described.and_then(Result::ok).filter(|found| !found.members.is_empty()) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 }
 

@@ -8,13 +8,14 @@ use super::{
     link::{Fault, Link, Side},
 };
 use crate::kafka::{
-    Admin,
+    Admin, CallError,
     admin::groups::{Commit, Commits},
 };
 use pointsman_core::{
     Now,
     fleet::facts::Fact,
     log::{ClusterId, Entry, Stamp},
+    support::error::UNKNOWN_MEMBER_ID,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,6 +31,10 @@ const LIST_INTERVAL: Duration = Duration::from_secs(30);
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 /// Idle groups in one round, so that running ones do not wait for all of them.
 const IDLE_ROUND: usize = 200;
+/// For so long members on the standby may block the commits of their group. A placeholder has its name or has expired by then.
+const BLOCKED: Duration = Duration::from_secs(10);
+/// The same for members that have joined through Pointsman. After a planned switch they may commit there until their sessions end.
+const BLOCKED_BY_CLIENTS: Duration = Duration::from_secs(60);
 
 /// The coordinators of one cluster.
 struct Coordinators {
@@ -48,6 +53,10 @@ struct Follower {
     copies: usize,
     /// Whether each group has had its turn once. Until then the copy has no age, and rounds follow without a pause.
     has_all: bool,
+    /// Since when members on the standby have blocked the commits of a group.
+    blocked: BTreeMap<Box<str>, Now>,
+    /// The groups whose members were removed there. Further ones are alive, so they stay.
+    emptied: BTreeSet<Box<str>>,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -60,6 +69,8 @@ pub(super) async fn run(link: Arc<Link>) {
         list_at: Now::ZERO,
         copies: 0,
         has_all: false,
+        blocked: BTreeMap::new(),
+        emptied: BTreeSet::new(),
     };
     let mut share_at = Now::ZERO;
     loop {
@@ -133,12 +144,17 @@ impl Follower {
         }
         self.listed = nodes.keys().cloned().collect();
         self.target.nodes.retain(|group, _| nodes.contains_key(group));
+        if is_whole {
+            self.blocked.retain(|group, _| nodes.contains_key(group));
+            self.emptied.retain(|group| nodes.contains_key(group));
+        }
         (self.source.nodes, self.copies) = (nodes, copies);
         self.list_at = self.link.now() + if is_whole { LIST_INTERVAL } else { INTERVAL };
         is_whole
     }
 
     async fn copy(&mut self, group: &str) -> Result<(), Fault> {
+        let blocked = self.blocked.remove(group);
         // A reset reaches the active cluster first, so in this order it is not undone.
         let (mut found, all) = (self.target.committed(group).await?, self.source.committed(group).await?);
         let (link, mut changed) = (&self.link, Commits::new());
@@ -150,9 +166,37 @@ impl Follower {
             return Ok(());
         }
         let (side, mut admin) = self.target.of(group).await?;
-        let _writing = link.begin_write().await;
+        let writing = link.begin_write().await;
         let placeholder = link.around.members.placeholder(&side.cluster.name, group);
-        side.ask(admin.commit_as(placeholder, group, &changed)).await
+        let is_alone = placeholder.is_none();
+        let answer = side.ask(async { Ok(admin.commit_as(placeholder, group, &changed).await) }).await?;
+        drop(writing);
+        if is_alone && matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
+            self.unblock(group, blocked.unwrap_or(self.link.now())).await?;
+        }
+        self.link.target.part(Some(answer))
+    }
+
+    /// Removes members that the standby does not expire. After a failover they would keep their partitions.
+    async fn unblock(&mut self, group: &str, since: Now) -> Result<(), Fault> {
+        let (link, members) = (&self.link, &self.link.around.members);
+        if self.emptied.contains(group)
+            || members.is_forming()
+            || !link.view().exclusive.contains(&link.target.id)
+        {
+            return Ok(());
+        }
+        self.blocked.insert(group.into(), since);
+        let (side, mut admin) = self.target.of(group).await?;
+        let Some(found) = side.members(&mut admin, group).await? else { return Ok(()) };
+        let has_clients =
+            found.members.iter().any(|of| members.has_joined(&side.cluster.name, group, &of.id));
+        if link.now() >= since + if has_clients { BLOCKED_BY_CLIENTS } else { BLOCKED } {
+            let _writing = link.begin_write().await;
+            side.ask(admin.remove_from_standby(&side.cluster.name, &found)).await?;
+            self.emptied.insert(group.into());
+        }
+        Ok(())
     }
 }
 

@@ -99,6 +99,8 @@ pub(crate) struct View {
     pub(crate) synchronous: Option<Arc<Synchronous>>,
     /// With `synchronous`: the clusters that another chain has too.
     pub(crate) shared: Vec<ClusterId>,
+    /// The clusters that no other chain has, under any name.
+    pub(crate) exclusive: Vec<ClusterId>,
 }
 
 impl View {

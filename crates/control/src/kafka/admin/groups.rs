@@ -111,6 +111,17 @@ impl Admin<'_> {
         check(ApiKey::LEAVE_GROUP, &self.send(ApiKey::LEAVE_GROUP, 3..=5, request).await?)
     }
 
+    /// The same on a cluster that does not serve the group.
+    pub(crate) async fn remove_from_standby(
+        &mut self,
+        cluster: &str,
+        group: &Group,
+    ) -> Result<(), CallError> {
+        self.remove_members(group, "the group is on another cluster").await?;
+        tracing::info!(cluster, group = ?group.id, members = group.members.len(), "members are removed from a standby");
+        Ok(())
+    }
+
     pub(crate) async fn share_group_reads(&mut self, group: &str, topic: &str) -> Result<bool, CallError> {
         let request = Struct::new().with("Groups", vec![all_topics_of(group)]);
         let answer = self.call(ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, 0..=1, request).await?;

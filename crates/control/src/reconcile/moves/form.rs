@@ -51,11 +51,8 @@ impl Reconciler {
         let chain = &self.chains[at];
         let find =
             |name: &Arc<str>| Some(self.clusters.iter().find(|of| of.config.name == *name)?.shared.clone());
-        let id = |name: &Arc<str>| find(name)?.topology.load().cluster_id.clone();
-        let mut others =
-            self.chains.iter().filter(|other| other.id != chain.id).flat_map(|other| &other.clusters);
-        // Another chain would not know in whose name to commit there. Several names can lead to one cluster.
-        if others.any(|name| id(name) == id(to)) {
+        // Another chain would not know in whose name to commit there.
+        if !self.has_alone(at, to) {
             return None;
         }
         let placeholders = Placeholders {

@@ -226,6 +226,7 @@ impl Reconciler {
             let last = chain.switches.iter().find(|of| of.from.as_deref() == Some(&**name))?;
             Some((logs.id(name)?, last.at_ms))
         };
+        let exclusive = chain.clusters.iter().filter(|name| self.has_alone(at, name));
         Some(View {
             share: self.share(chain, &published.logs)?,
             clusters: published.clusters.clone(),
@@ -240,6 +241,16 @@ impl Reconciler {
             rate: chain.copy.rate,
             synchronous: published.synchronous.clone(),
             shared: others.flat_map(|other| &other.clusters).filter_map(|name| logs.id(name)).collect(),
+            exclusive: exclusive.filter_map(|name| logs.id(name)).collect(),
         })
+    }
+
+    /// Whether no other chain has a cluster of this one. Several names can lead to one cluster.
+    pub(in crate::reconcile) fn has_alone(&self, at: usize, cluster: &Arc<str>) -> bool {
+        let id = |name: &Arc<str>| {
+            self.clusters.iter().find(|of| of.config.name == *name)?.shared.topology.load().cluster_id.clone()
+        };
+        let (own, others) = (id(cluster), self.chains.iter().filter(|other| other.id != self.chains[at].id));
+        others.flat_map(|other| &other.clusters).all(|name| id(name) != own)
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     kafka::{
         CallError,
-        admin::groups::{Commit, Commits, Protocol},
+        admin::groups::{Commit, Commits},
     },
     replication::{
         brokers::Brokers,
@@ -99,15 +99,8 @@ impl Coordinators {
     pub(super) async fn remove_members(&mut self, group: &Arc<str>) -> Result<(), Fault> {
         self.find(vec![group.clone()]).await?;
         let (side, mut admin) = self.brokers.admin(self.nodes[group]).await?;
-        for protocol in [Protocol::Classic, Protocol::Heartbeat] {
-            let described = side.ask(admin.describe(protocol, &[group.to_string()])).await?.pop();
-            if let Some(found) = described.and_then(Result::ok).filter(|found| !found.members.is_empty()) {
-                return side
-                    .ask(admin.remove_members(&found, "the group has moved to another cluster"))
-                    .await;
-            }
-        }
-        Ok(())
+        let Some(found) = side.members(&mut admin, group).await? else { return Ok(()) };
+        side.ask(admin.remove_from_standby(&side.cluster.name, &found)).await
     }
 
     async fn find(&mut self, mut groups: Vec<Arc<str>>) -> Result<(), Fault> {
