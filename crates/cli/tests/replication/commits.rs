@@ -142,3 +142,19 @@ fn members_that_block_a_standby_are_removed_unless_they_return_or_another_chain_
         [0, 0]
     );
 }
+
+#[test]
+fn a_member_that_a_switch_has_left_behind_may_block_the_standby_for_longer() {
+    let world = World::copied(2, "a b c");
+    let member = world.client.join(GROUP);
+    world.switch(SECONDARY);
+    world.direct[PRIMARY].join("witness");
+
+    for group in [GROUP, "witness"] {
+        world.direct[SECONDARY].commit(group, ORDERS, 2);
+    }
+
+    until_eq(|| world.direct[PRIMARY].committed("witness", ORDERS), &2);
+    assert_eq!(world.direct[PRIMARY].heartbeat(&member), 0);
+    until_eq(|| world.direct[PRIMARY].committed(GROUP, ORDERS), &2);
+}
