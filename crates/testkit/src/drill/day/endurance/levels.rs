@@ -13,6 +13,7 @@ pub(super) const MIN_ROUNDS: usize = 3;
 /// Each gauge with the growth that counts as noise, unless [`NOISE_PERCENT`] is more.
 const GAUGES: [(&str, usize); 4] =
     [("memory, KiB", 1024), ("open files", 3), ("state, bytes", 1024), ("keys in etcd", 3)];
+const FILES: usize = 1;
 const NOISE_PERCENT: usize = 5;
 /// The switches that the state remembers of a chain. An hour does not fill that list, so only what exceeds it counts as state.
 const HISTORY: usize = 100;
@@ -21,6 +22,8 @@ const HISTORY: usize = 100;
 #[derive(Default)]
 pub(super) struct Levels {
     samples: Vec<[usize; 4]>,
+    /// Whether the instance led a fleet at each of them.
+    leads: Vec<bool>,
     pid: Option<u32>,
 }
 
@@ -44,6 +47,7 @@ impl Levels {
         let state = String::from_utf8_lossy(&state);
         let sample = [memory, files.count(), state.len() - history_bytes(&state), keys];
         self.samples.push(sample);
+        self.leads.push(!stage.etcd.is_empty() && stage.instances[0].leads());
         journal.save(&format!("state-{}.txt", self.rounds()), &state);
         let values = GAUGES.iter().zip(sample).map(|((name, _), value)| format!("{name}: {value}"));
         journal.note(&Vec::from_iter(values).join("; "));
@@ -63,18 +67,34 @@ impl Levels {
     /// The median in a third of the rounds, counted from the end.
     fn median(&self, gauge: usize, third: usize) -> Option<usize> {
         let length = self.rounds() / MIN_ROUNDS;
-        let samples = self.samples.iter().rev().skip(third * length).take(length);
-        let mut values = Vec::from_iter(samples.map(|sample| sample[gauge]));
-        values.sort_unstable();
-        values.get(length / 2).copied()
+        let of_role = if gauge == FILES { self.files_of_leader() } else { 0 };
+        let samples = self.samples.iter().zip(&self.leads).rev().skip(third * length).take(length);
+        median(samples.map(|(sample, leads)| sample[gauge].saturating_sub(if *leads { of_role } else { 0 })))
     }
+
+    /// A leader has further connections to brokers. Only neighbouring rounds say how many, so that a leak is not taken for them.
+    fn files_of_leader(&self) -> usize {
+        let step = |(pair, leads): (&[[usize; 4]], &[bool])| match leads {
+            [true, false] => Some(pair[0][FILES].saturating_sub(pair[1][FILES])),
+            [false, true] => Some(pair[1][FILES].saturating_sub(pair[0][FILES])),
+            _ => None,
+        };
+        median(self.samples.windows(2).zip(self.leads.windows(2)).filter_map(step)).unwrap_or(0)
+    }
+}
+
+fn median(values: impl Iterator<Item = usize>) -> Option<usize> {
+    let mut values = Vec::from_iter(values);
+    values.sort_unstable();
+    values.get(values.len() / 2).copied()
 }
 
 impl fmt::Display for Levels {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "round{}", GAUGES.map(|(name, _)| format!("{name:>14}")).concat())?;
-        for (sample, round) in self.samples.iter().zip(1..) {
-            writeln!(f, "{round:5}{}", sample.map(|value| format!("{value:14}")).concat())?;
+        for ((sample, leads), round) in self.samples.iter().zip(&self.leads).zip(1..) {
+            let role = if *leads { "  leader" } else { "" };
+            writeln!(f, "{round:5}{}{role}", sample.map(|value| format!("{value:14}")).concat())?;
         }
         Ok(())
     }
@@ -133,7 +153,22 @@ mod tests {
     use super::*;
 
     fn failures(files: impl Fn(usize) -> usize) -> Vec<String> {
-        Levels { samples: (0..18).map(|round| [9000, files(round), 500, 0]).collect(), pid: None }.failures()
+        failures_in_fleet(files, |_| false)
+    }
+
+    fn failures_in_fleet(files: impl Fn(usize) -> usize, leads: impl Fn(usize) -> bool) -> Vec<String> {
+        let samples =
+            (0..18).map(|round| [9000, files(round) + 8 * usize::from(leads(round)), 500, 0]).collect();
+        Levels { samples, leads: (0..18).map(leads).collect(), pid: None }.failures()
+    }
+
+    #[test]
+    fn a_change_of_the_leader_neither_counts_as_a_leak_nor_hides_one() {
+        for leads_last in [true, false] {
+            let leads = |round| (round >= 12) == leads_last;
+            assert!(failures_in_fleet(|_| 40, leads).is_empty());
+            assert_eq!(failures_in_fleet(|round| 40 + round, leads).len(), 1);
+        }
     }
 
     #[test]
