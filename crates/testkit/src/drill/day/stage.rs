@@ -24,12 +24,11 @@ const SLOTS: u16 = 2;
 const INSTANCES: u8 = 3;
 const SCRAM: Method = Method::sasl_ssl(Mechanism::Scram512);
 const PLAIN: Method = Method::sasl_ssl(Mechanism::Plain);
-/// A killed broker may register again sooner, and the cleaner runs more often.
-const PROPERTIES: [(&str, &str); 3] = [
-    ("broker.session.timeout.ms", "3000"),
-    ("broker.heartbeat.interval.ms", "500"),
-    ("log.cleaner.backoff.ms", "5000"),
-];
+const FREQUENT_CLEANING: (&str, &str) = ("log.cleaner.backoff.ms", "5000");
+/// Without `--endurance`: a killed broker may register again sooner. With many commits it would then still be loading its groups for its former
+/// epoch, and Kafka 4.3 takes the end of that load for the end of the next one.
+const QUICK_RETURNS: [(&str, &str); 2] =
+    [("broker.session.timeout.ms", "3000"), ("broker.heartbeat.interval.ms", "500")];
 /// With `--endurance`. By default a broker that is killed within a minute of a deletion has those records again.
 const LASTING_DELETIONS: [(&str, &str); 2] =
     [("log.flush.start.offset.checkpoint.interval.ms", "500"), ("log.initial.task.delay.ms", "1000")];
@@ -71,19 +70,17 @@ impl<'a> Stage<'a> {
         };
         let kafka = Kafka::install()?;
         let files = setup.is_secure.then(|| Files::make(&binary, &journal.dir.join("files"))).transpose()?;
+        let properties = if options.endurance { LASTING_DELETIONS } else { QUICK_RETURNS };
         let spawn = |name: &&str| {
+            let properties = properties.into_iter().chain([FREQUENT_CLEANING]);
             let mut spec = ClusterSpec {
-                properties: PROPERTIES.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec(),
+                properties: properties.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
                 methods: files.iter().map(|_| method(name)).collect(),
                 guard: files.as_ref().map(Files::guard),
                 ..ClusterSpec::new(name, options.brokers)
             };
             let delay = options.rebalance_delay.as_millis().to_string();
             spec.properties.push(("group.initial.rebalance.delay.ms".to_owned(), delay));
-            if options.endurance {
-                spec.properties
-                    .extend(LASTING_DELETIONS.map(|(key, value)| (key.to_owned(), value.to_owned())));
-            }
             Cluster::spawn(&kafka, spec)
         };
         let chains =
