@@ -158,3 +158,20 @@ fn a_member_that_a_switch_has_left_behind_may_block_the_standby_for_longer() {
     assert_eq!(world.direct[PRIMARY].heartbeat(&member), 0);
     until_eq(|| world.direct[PRIMARY].committed(GROUP, ORDERS), &2);
 }
+
+#[test]
+fn a_consumer_that_commits_on_a_standby_directly_keeps_its_place_there() {
+    let world = World::copied(2, "a b c");
+    let standby = &world.direct[SECONDARY];
+    let reader = standby.join(GROUP);
+    standby.commit_as(&reader, ORDERS, 1);
+    standby.join("witness");
+
+    for group in [GROUP, "witness"] {
+        world.client.commit(group, ORDERS, 3);
+    }
+
+    until_copied(&world, "witness", 3);
+    assert_eq!((standby.heartbeat(&reader), standby.committed(GROUP, ORDERS)), (0, 1));
+    world.until_logged("the group seems to read this standby directly");
+}

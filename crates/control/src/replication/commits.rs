@@ -55,8 +55,8 @@ struct Follower {
     has_all: bool,
     /// Since when members on the standby have blocked the commits of a group.
     blocked: BTreeMap<Box<str>, Now>,
-    /// The groups whose members were removed there. Further ones are alive, so they stay.
-    emptied: BTreeSet<Box<str>>,
+    /// The groups whose members were removed there, or spared. Further ones are alive, so they stay.
+    decided: BTreeSet<Box<str>>,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -70,7 +70,7 @@ pub(super) async fn run(link: Arc<Link>) {
         copies: 0,
         has_all: false,
         blocked: BTreeMap::new(),
-        emptied: BTreeSet::new(),
+        decided: BTreeSet::new(),
     };
     let mut share_at = Now::ZERO;
     loop {
@@ -146,7 +146,7 @@ impl Follower {
         self.target.nodes.retain(|group, _| nodes.contains_key(group));
         if is_whole {
             self.blocked.retain(|group, _| nodes.contains_key(group));
-            self.emptied.retain(|group| nodes.contains_key(group));
+            self.decided.retain(|group| nodes.contains_key(group));
         }
         (self.source.nodes, self.copies) = (nodes, copies);
         self.list_at = self.link.now() + if is_whole { LIST_INTERVAL } else { INTERVAL };
@@ -156,11 +156,13 @@ impl Follower {
     async fn copy(&mut self, group: &str) -> Result<(), Fault> {
         let blocked = self.blocked.remove(group);
         // A reset reaches the active cluster first, so in this order it is not undone.
-        let (mut found, all) = (self.target.committed(group).await?, self.source.committed(group).await?);
+        let (found, all) = (self.target.committed(group).await?, self.source.committed(group).await?);
         let (link, mut changed) = (&self.link, Commits::new());
         // Errands copy the others, each after the records of its transaction.
         for (log, commit) in all.into_iter().filter(|(log, _)| !(link.covers(&log.0) && link.is_awaited())) {
-            changed.extend(copied_commit(link, &log, commit, found.remove(&log)).map(|commit| (log, commit)));
+            changed.extend(
+                copied_commit(link, &log, commit, found.get(&log).cloned()).map(|commit| (log, commit)),
+            );
         }
         if changed.is_empty() {
             return Ok(());
@@ -172,15 +174,19 @@ impl Follower {
         let answer = side.ask(async { Ok(admin.commit_as(placeholder, group, &changed).await) }).await?;
         drop(writing);
         if is_alone && matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
-            self.unblock(group, blocked.unwrap_or(self.link.now())).await?;
+            let mut replaced = changed.keys().filter_map(|log| entry(found.get(log)?.clone()));
+            let may_be_direct = replaced.any(|(entry, _)| entry.stamp.is_none());
+            self.unblock(group, blocked.unwrap_or(self.link.now()), may_be_direct).await?;
         }
         self.link.target.part(Some(answer))
     }
 
     /// Removes members that the standby does not expire. After a failover they would keep their partitions.
-    async fn unblock(&mut self, group: &str, since: Now) -> Result<(), Fault> {
+    ///
+    /// `may_be_direct`: a commit there has no stamp. A consumer that bypasses Pointsman would rejoin at the copied position, and skip records.
+    async fn unblock(&mut self, group: &str, since: Now, may_be_direct: bool) -> Result<(), Fault> {
         let (link, members) = (&self.link, &self.link.around.members);
-        if self.emptied.contains(group)
+        if self.decided.contains(group)
             || members.is_forming()
             || !link.view().exclusive.contains(&link.target.id)
         {
@@ -192,9 +198,17 @@ impl Follower {
         let has_clients =
             found.members.iter().any(|of| members.has_joined(&side.cluster.name, group, &of.id));
         if link.now() >= since + if has_clients { BLOCKED_BY_CLIENTS } else { BLOCKED } {
-            let _writing = link.begin_write().await;
-            side.ask(admin.remove_from_standby(&side.cluster.name, &found)).await?;
-            self.emptied.insert(group.into());
+            if may_be_direct {
+                tracing::warn!(
+                    cluster = &*side.cluster.name,
+                    ?group,
+                    "the commits cannot be copied: the group seems to read this standby directly; give those consumers another group id"
+                );
+            } else {
+                let _writing = link.begin_write().await;
+                side.ask(admin.remove_from_standby(&side.cluster.name, &found)).await?;
+            }
+            self.decided.insert(group.into());
         }
         Ok(())
     }
