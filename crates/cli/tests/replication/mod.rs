@@ -4,6 +4,7 @@ mod amendments;
 mod client;
 mod combinations;
 mod commits;
+mod coordinators;
 mod damage;
 mod fleet;
 mod idle_ends;

@@ -18,12 +18,14 @@ use std::{
 };
 
 /// The migrated topics at one moment, and the migration in progress.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Migrated {
     /// Where they are. Shared between snapshots until it changes.
     pub placements: Arc<Placements>,
     /// What a migration waits for.
     pub barrier: Option<Barrier>,
+    /// A list of a group's commits also needs the standbys that have only copies. One that was active may have a newer commit.
+    pub awaits_copies: bool,
     chains: BTreeMap<ClusterId, ChainIndex>,
     /// The chains of the holders, each with its logs.
     holders: BTreeMap<ClusterId, Chain>,
@@ -71,7 +73,13 @@ impl Migrated {
             chain.hold(Holder { placements: placements.clone(), id, offsets: chain.offsets(), foreign });
             holders.insert(id, chain.clone());
         }
-        Some(Arc::new(Self { placements: placements.clone(), barrier, chains, holders }))
+        Some(Arc::new(Self {
+            placements: placements.clone(),
+            barrier,
+            awaits_copies: false,
+            chains,
+            holders,
+        }))
     }
 
     /// The chain of a holder, and its logs.

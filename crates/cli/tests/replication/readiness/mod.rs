@@ -104,7 +104,7 @@ impl World {
 }
 
 /// Changes the answers of an API until the result is called.
-fn alter<F: Fn(&mut Struct) + Send + Sync + 'static>(
+pub(super) fn alter<F: Fn(&mut Struct) + Send + Sync + 'static>(
     cluster: &Cluster,
     api: ApiKey,
     change: F,

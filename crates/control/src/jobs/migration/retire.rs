@@ -188,9 +188,15 @@ impl Retiring<'_> {
             of.stays.clear();
         }
         let migrated = Migrated::new(&Arc::new(placements), None, &mut alone.chains);
-        alone.branches = alone.branches.with_migrated(migrated);
-        let connect = |of| Requests::translated(of, chain, &self.run.all.dialer, self.run.all.clock);
-        Ok([connect(of)?, connect(&alone)?])
+        let connect = |mut view: VirtualCluster, mut migrated: Option<Arc<Migrated>>| {
+            // A commit that is missed here is lost for good.
+            if let Some(migrated) = &mut migrated {
+                Arc::make_mut(migrated).awaits_copies = true;
+            }
+            view.branches = view.branches.with_migrated(migrated);
+            Requests::translated(&view, chain, &self.run.all.dialer, self.run.all.clock)
+        };
+        Ok([connect(of.unrestricted(), of.migrated().cloned())?, connect(alone, migrated)?])
     }
 
     /// Commits the positions of a group that would change without the former chains.

@@ -2,7 +2,8 @@
 
 use crate::kafka::CallError;
 use pointsman_core::support::error::{
-    GROUP_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_MEMBER_ID,
+    COORDINATOR_LOAD_IN_PROGRESS, GROUP_AUTHORIZATION_FAILED, NOT_COORDINATOR, TOPIC_AUTHORIZATION_FAILED,
+    UNKNOWN_MEMBER_ID,
 };
 
 /// The kind of an error.
@@ -45,6 +46,10 @@ impl From<CallError> for ResetError {
                 (Code::RefusedByCluster, ": Pointsman's user is not authorised")
             }
             UNKNOWN_MEMBER_ID => (Code::Unavailable, ": the group has members that were not removed"),
+            COORDINATOR_LOAD_IN_PROGRESS..=NOT_COORDINATOR => (
+                Code::Unavailable,
+                ": the group's coordinator is not ready on the active cluster or on a standby",
+            ),
             _ => (Code::Unavailable, ""),
         };
         kind.because(format!("{api} was answered with error code {code}{meaning}"))
@@ -69,7 +74,7 @@ impl Code {
             Self::InProgress => "wait until it has ended",
             Self::IdInUse => "choose another id",
             Self::Unavailable => {
-                "nothing has changed; retry when `pointsman status` shows a healthy active cluster"
+                "nothing has changed; check `pointsman status` and the brokers' logs, and retry"
             }
             Self::RefusedByCluster => {
                 "nothing has changed; Pointsman's user needs Read on the group and its topics"

@@ -4,8 +4,8 @@
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
 use super::{
-    Call, Next, Request, Then, answered, call, changed, entries, former, generation, is_unavailable,
-    last_commit::LastCommit, name_of, replicated, uncommitted,
+    Call, Next, Request, Then, answered, call, changed, entries, former, generation, has_only_copies,
+    is_unavailable, last_commit::LastCommit, name_of, replicated, uncommitted,
 };
 use crate::{
     Now,
@@ -51,6 +51,8 @@ struct Taking<'a> {
     missing: BTreeMap<(ClusterId, &'a str), Vec<(&'a str, Struct)>>,
     /// Clusters whose coordinators are not available.
     silent: Vec<ClusterId>,
+    /// Which of them tools can do without.
+    copies: BTreeMap<ClusterId, bool>,
     /// A standby cluster without which a group could not be answered.
     blocked_by: Option<ClusterId>,
     /// The group at hand passes over records, and that is not stored yet.
@@ -105,6 +107,7 @@ impl Fetch {
             now,
             missing: BTreeMap::new(),
             silent: Vec::new(),
+            copies: BTreeMap::new(),
             blocked_by: None,
             awaits_store: false,
         };
@@ -141,9 +144,13 @@ impl Fetch {
             let code = reported.map_or(error::NOT_COORDINATOR, |reported| reported.i16("ErrorCode"));
             if is_unavailable(code) && *cluster != self.one_log.clusters.home {
                 taking.silent.push(*cluster);
-                // Only tools ask for all topics, and no cluster is left out for them.
+                // Only tools ask for all topics, and their requests never take a standby out of the chain.
                 let is_consumer = !is_all(asked);
-                if is_consumer && self.is_conclusive(&found) {
+                let is_dispensable = match is_consumer {
+                    true => self.is_conclusive(&found),
+                    false => *taking.copies.entry(*cluster).or_insert_with(|| self.is_copy(*cluster, cx)),
+                };
+                if is_dispensable {
                     continue;
                 }
                 // The group could be sent past what it has not read there.
@@ -178,6 +185,11 @@ impl Fetch {
             return refused(error::COORDINATOR_LOAD_IN_PROGRESS);
         }
         Struct::new().with("GroupId", id).with("Topics", topics)
+    }
+
+    fn is_copy(&self, cluster: ClusterId, cx: &Context<'_>) -> bool {
+        cx.virtual_cluster.migrated().is_none_or(|of| !of.awaits_copies)
+            && has_only_copies(cx.chain, cluster, self.one_log.logs.iter().flat_map(|(_, logs)| &**logs))
     }
 
     /// Whether the answer of the active cluster is enough for all partitions.

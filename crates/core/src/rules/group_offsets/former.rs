@@ -4,7 +4,7 @@
 //! edits those answers. Afterwards they look as if the group had always committed on this chain.
 
 use super::{
-    Next, Then, call, name_of,
+    Next, Then, call, has_only_copies, name_of,
     remembered::{self, Remembered},
 };
 use crate::{
@@ -174,6 +174,19 @@ impl Lookup {
         group.is_all && !self.logs.logs.has_left(topic)
     }
 
+    /// Whether a cluster of another chain is silent that has more than a copy of this topic.
+    fn lacks_answer(&self, group: &Group, topic: &str) -> bool {
+        let Some(placement) = self.logs.migrated.get(topic) else { return false };
+        let is_silent = |id: ClusterId| self.logs.is_reachable(id) && !group.stored.contains_key(&id);
+        let is_copy = |cluster: ClusterId| {
+            let (chain, _) = self.migrated.holder(placement.holder_of(cluster))?;
+            let (logs, own, _) = self.migrated.place(topic, cluster)?;
+            Some(!self.migrated.awaits_copies && has_only_copies(chain, own, logs.logs.of(topic)?.iter()))
+        };
+        let mut all = placement.holders.keys().chain(placement.standbys.keys());
+        all.any(|cluster| is_silent(cluster.foreign()) && is_copy(*cluster) != Some(true))
+    }
+
     fn is_current(&self, (topic, _): &Place, own: &Entries) -> bool {
         let moves = self.migrated.get(topic).map_or(0, |placement| placement.moves);
         own.all.iter().any(|(_, entry)| entry.moves() >= moves)
@@ -181,8 +194,7 @@ impl Lookup {
 
     /// Puts the partitions of migrated topics back into the answers of the own clusters.
     fn complete(&self, group: &Group, answers: &mut [Option<Struct>]) -> Result<(), Unknown> {
-        let listed = clusters(group.topics.iter().filter(|topic| self.lists_all(group, topic)), &self.logs);
-        if !listed.iter().all(|cluster| group.stored.contains_key(cluster)) {
+        if group.topics.iter().any(|topic| self.lists_all(group, topic) && self.lacks_answer(group, topic)) {
             return Err(Unknown);
         }
         let places = group.stored.iter().flat_map(|(cluster, all)| {

@@ -38,9 +38,10 @@ use super::{
 };
 use crate::{
     Now,
+    config::Replication,
     log::{ClusterId, Generation, Log},
     producers::holders::Identity,
-    snapshot::OneLog,
+    snapshot::{Chain, OneLog},
     support::error,
 };
 use commit::Commit;
@@ -136,6 +137,13 @@ fn is_unavailable(code: i16) -> bool {
         code,
         error::NOT_COORDINATOR | error::COORDINATOR_NOT_AVAILABLE | error::COORDINATOR_LOAD_IN_PROGRESS
     )
+}
+
+/// Whether a cluster is a standby with nothing but copies of these logs. Tools are answered without it, as they are while it is down.
+fn has_only_copies<'a>(chain: &Chain, cluster: ClusterId, mut logs: impl Iterator<Item = &'a Log>) -> bool {
+    chain.replication == Replication::Asynchronous
+        && chain.logs().is_some_and(|of| cluster != of.clusters.home)
+        && logs.all(|log| log.end_on(cluster).is_none())
 }
 
 /// A log for which a group has an entry on each cluster. `None`: the entry on the active cluster says everything.
