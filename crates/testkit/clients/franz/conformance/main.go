@@ -119,6 +119,17 @@ func (s *suite) topic(ctx context.Context, of string, partitions int32, configs 
 	})
 }
 
+// commit retries while the topic is unknown: a coordinator can learn of a new topic later than its leaders.
+func (s *suite) commit(ctx context.Context, group string, offsets kadm.Offsets) error {
+	return eventually(ctx, func() (bool, error) {
+		err := s.admin.CommitAllOffsets(ctx, group, offsets)
+		if errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return false, nil
+		}
+		return true, err
+	})
+}
+
 // code is the protocol's number of an error; 0 for none, -1 for one that is not the protocol's.
 func code(err error) int {
 	var of *kerr.Error

@@ -184,7 +184,7 @@ func deleteGroupOffsets(ctx context.Context, s *suite, f facts) error {
 	group := s.name("delete-offsets")
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(topic, 0, 7, -1)
-	if err = s.admin.CommitAllOffsets(ctx, group, offsets); err != nil {
+	if err = s.commit(ctx, group, offsets); err != nil {
 		return err
 	}
 	committed, err := s.admin.FetchOffsets(ctx, group)
