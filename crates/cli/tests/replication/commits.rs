@@ -175,3 +175,19 @@ fn a_consumer_that_commits_on_a_standby_directly_keeps_its_place_there() {
     assert_eq!((standby.heartbeat(&reader), standby.committed(GROUP, ORDERS)), (0, 1));
     world.until_logged("the group seems to read this standby directly");
 }
+
+#[test]
+fn a_reset_reaches_a_cluster_that_was_down_and_outlasts_a_switch_there() {
+    let world = World::copied(2, "a b c");
+    world.client.commit(GROUP, ORDERS, 2);
+    until_copied(&world, GROUP, 2);
+    world.fail_over();
+    until(|| world.command("reset-offsets billing --topic orders --to earliest"));
+
+    world.revive(PRIMARY);
+
+    until_eq(|| world.direct[PRIMARY].committed(GROUP, ORDERS), &0);
+    until(|| world.command("switch --to primary"));
+    world.until_active(PRIMARY);
+    assert_eq!(world.client.committed(GROUP, ORDERS), 0);
+}
