@@ -1,6 +1,6 @@
 //! Small Kafka clusters on loopback that answer what probes ask, and a control plane in front of them.
 
-#![allow(dead_code, unused_imports, reason = "each test file uses a part of it")]
+#![allow(dead_code, unused_imports, reason = "each test program uses a part of it")]
 #![allow(clippy::unwrap_used, reason = "only tests use it")]
 
 mod broker;

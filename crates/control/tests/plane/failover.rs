@@ -1,7 +1,6 @@
 //! Automatic switches, with small clusters on loopback.
 
-mod support;
-
+use crate::support::{Brokers, Control, Mood, TestFence, config, ms, state_file, stored};
 use pointsman_control::state::{State, StateError, StateStore};
 use pointsman_core::{
     config::{Failback, ProbeKind},
@@ -14,7 +13,6 @@ use pointsman_core::{
     snapshot::Snapshot,
 };
 use std::{io, sync::Arc, time::Instant};
-use support::{Brokers, Control, Mood, TestFence, config, ms, state_file, stored};
 
 async fn five_and_three() -> (Brokers, Brokers, Control) {
     let (primary, secondary) = (Brokers::start("a", 5).await, Brokers::start("b", 3).await);

@@ -1,8 +1,7 @@
 //! A planned switch with a consumer drain: producers move first, consumers follow when they have read the old logs, and
 //! a restart in between is safe.
 
-mod support;
-
+use crate::support::{Brokers, Control, DEADLINE, config, ms, stored};
 use pointsman_core::{
     config::Config,
     failover::{Command, Ended},
@@ -10,7 +9,6 @@ use pointsman_core::{
     snapshot::{Consumers, Snapshot},
 };
 use std::{pin::pin, sync::mpsc, time::Duration};
-use support::{Brokers, Control, DEADLINE, config, ms, stored};
 use tokio::{
     runtime,
     sync::oneshot,

@@ -1,11 +1,9 @@
 //! `positions: one_log`: which cluster holds which part of a log, over switches and restarts.
 
-#[path = "one_log/span_limit.rs"]
 mod span_limit;
-mod support;
-#[path = "one_log/tables.rs"]
 mod tables;
 
+use crate::support::{Brokers, Control, TestFence, config, state_file, stored};
 use pointsman_control::{
     handle::Applied,
     state::{FileStore, StateStore},
@@ -18,7 +16,6 @@ use pointsman_core::{
     snapshot::Snapshot,
 };
 use std::{sync::Arc, time::Duration};
-use support::{Brokers, Control, TestFence, config, state_file, stored};
 
 /// Two clusters with 200 and 70 records in each partition, with the first one active.
 async fn started(change: impl Fn(&mut Config)) -> (Brokers, Brokers, Config, Control) {

@@ -1,9 +1,7 @@
 //! What is offered to clients: what every cluster of the chain can do, also when one of them is upgraded.
 
-mod support;
-
+use crate::support::{Brokers, Control, config, stored};
 use pointsman_core::snapshot::Snapshot;
-use support::{Brokers, Control, config, stored};
 use uuid::Uuid;
 
 type Levels = Vec<(String, (i16, i16))>;
@@ -74,7 +72,7 @@ async fn a_topic_that_was_made_again_keeps_its_new_id_over_a_restart() {
     let again = ids.to_virtual(&"secondary".into(), "orders", Uuid::from_u128(9));
     assert_eq!(again, seen(2), "another cluster's id is no new incarnation");
     // It is stored without a switch or a stop.
-    let deadline = tokio::time::Instant::now() + support::DEADLINE;
+    let deadline = tokio::time::Instant::now() + crate::support::DEADLINE;
     while stored(&config).virtual_clusters["main"].incarnations.get("orders") != Some(&1) {
         assert!(tokio::time::Instant::now() < deadline, "{:?}", stored(&config).virtual_clusters["main"]);
         tokio::task::yield_now().await;

@@ -1,7 +1,6 @@
 //! Offsets over a switch: polled, frozen, stored and reported.
 
-mod support;
-
+use crate::support::{Brokers, Control, DEADLINE, TestFence, config, stored};
 use pointsman_control::state::ChainState;
 use pointsman_core::{
     config::{Config, Failback, Replication},
@@ -11,7 +10,6 @@ use pointsman_core::{
     snapshot::Snapshot,
 };
 use std::time::Duration;
-use support::{Brokers, Control, DEADLINE, TestFence, config, stored};
 use tokio::time::timeout;
 
 /// Waits until all logs of a cluster are known to end at this offset.

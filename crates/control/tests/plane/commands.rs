@@ -1,7 +1,6 @@
 //! Switches by command over the admin API, with small clusters on loopback.
 
-mod support;
-
+use crate::support::{Brokers, Control, DEADLINE, TestFence, config, stored};
 use pointsman_control::{
     api::{self, Api},
     reload::Reloader,
@@ -9,7 +8,6 @@ use pointsman_control::{
 use pointsman_core::{config::Config, failover::Reason, limits::FENCE_WAIT, observe::status::Status};
 use serde_json::{Value, json};
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Instant};
-use support::{Brokers, Control, DEADLINE, TestFence, config, stored};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
@@ -164,7 +162,7 @@ async fn what_cannot_be_done_is_refused_with_what_to_do() {
 
 /// The result of a dry run, once this many topics differ.
 async fn preview(operated: &Operated, differences: u64) -> Value {
-    let mut ticks = tokio::time::interval(support::ms(5));
+    let mut ticks = tokio::time::interval(crate::support::ms(5));
     let asked = timeout(DEADLINE, async {
         loop {
             ticks.tick().await;

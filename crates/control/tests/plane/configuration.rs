@@ -1,14 +1,12 @@
 //! The status, new configurations, and `check --live`, with small clusters on loopback.
 
-mod support;
-
+use crate::support::{Brokers, Control, cluster, config};
 use pointsman_control::{
     handle::Applied,
     live,
     state::{FileStore, StateStore as _},
 };
 use pointsman_core::{cluster::topology::TopicDifference, config::Bootstrap};
-use support::{Brokers, Control, cluster, config};
 
 #[tokio::test]
 async fn the_status_shows_slots_brokers_and_what_the_standby_lacks() {
@@ -45,12 +43,12 @@ async fn brokers_keep_their_slots_over_a_restart() {
     control.until_active("primary").await;
     control.until_status("every slot's broker", |s| s.virtual_clusters[0].slots[2].broker.is_some()).await;
     control.stop().await;
-    let mut state = support::stored(&config);
+    let mut state = crate::support::stored(&config);
     let known = state.clusters.get_mut("primary").expect("it was seen");
     assert_eq!([0, 1, 2].map(|node| known.ordinals.of(node)), [Some(0), Some(1), Some(2)]);
     // when
     known.ordinals = serde_json::from_str(r#"{"0": 2, "1": 1, "2": 0}"#).unwrap();
-    FileStore::shared(support::state_file(&config)).store(&state).unwrap();
+    FileStore::shared(crate::support::state_file(&config)).store(&state).unwrap();
     let mut control = Control::start(config).await;
     control.until_active("primary").await;
     // then
@@ -118,8 +116,8 @@ async fn a_chain_changes_under_way_and_what_needs_a_restart_is_refused_by_name()
 async fn bootstrap_servers_from_a_silent_source_are_a_cluster_without_quorum() {
     let (primary, secondary) = (Brokers::start("a", 1).await, Brokers::start("b", 1).await);
     let mut config = config(&primary, &secondary);
-    let path = support::state_file(&config).with_file_name("brokers.txt");
-    config.clusters[0].bootstrap = Bootstrap::File { path: path.clone(), refresh: support::ms(100) };
+    let path = crate::support::state_file(&config).with_file_name("brokers.txt");
+    config.clusters[0].bootstrap = Bootstrap::File { path: path.clone(), refresh: crate::support::ms(100) };
     let mut control = Control::start(config).await;
     control.until_active("secondary").await;
     std::fs::write(&path, primary.addresses()[0].to_string()).unwrap();

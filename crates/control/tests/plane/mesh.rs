@@ -1,7 +1,6 @@
 //! Several chains behind one virtual cluster: each switches alone, and all of them survive a restart.
 
-mod support;
-
+use crate::support::{Brokers, Control, cluster, config, stored};
 use pointsman_control::handle::{Applied, CommandError};
 use pointsman_core::{
     config::{ChainConfig, Config, Failback, RouteConfig},
@@ -10,7 +9,6 @@ use pointsman_core::{
     snapshot::{ChainIndex, Snapshot, VirtualCluster},
 };
 use std::sync::Arc;
-use support::{Brokers, Control, cluster, config, stored};
 
 fn chain(clusters: &[&str]) -> ChainConfig {
     let clusters: Vec<Arc<str>> = clusters.iter().map(|name| (*name).into()).collect();

@@ -1,9 +1,7 @@
 //! Brokers that are none of the cluster that the configuration has them in.
 
-mod support;
-
+use crate::support::{Brokers, Control, config};
 use pointsman_core::config::Bootstrap;
-use support::{Brokers, Control, config};
 
 #[tokio::test]
 async fn a_broker_of_another_cluster_does_not_count_and_its_metadata_is_not_used() {

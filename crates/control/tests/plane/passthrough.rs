@@ -1,7 +1,6 @@
 //! The control plane behind passthrough: where slots lead, recovery mode, and who is left in peace.
 
-mod support;
-
+use crate::support::{Brokers, Control, Mood, config, ms};
 use pointsman_control::{api::health_listeners::HealthListeners, prometheus};
 use pointsman_core::{
     config::{Config, Mode, Passthrough, ProbeKind, Scope},
@@ -9,7 +8,6 @@ use pointsman_core::{
     snapshot::{Snapshot, passthrough::Slot},
 };
 use std::{sync::Arc, time::Duration};
-use support::{Brokers, Control, Mood, config, ms};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
@@ -242,7 +240,7 @@ async fn get(port: u16, path: &str) -> (u16, String) {
 /// An answer may be as old as 50 ms, and a broker's death is noticed in its time.
 async fn until_answered(port: u16, path: &str, code: u16, body: &str) {
     let (mut ticks, mut last) = (tokio::time::interval(ms(10)), None);
-    let answered = tokio::time::timeout(support::DEADLINE, async {
+    let answered = tokio::time::timeout(crate::support::DEADLINE, async {
         while last.as_ref() != Some(&(code, body.to_owned())) {
             ticks.tick().await;
             last = Some(get(port, path).await);

@@ -11,9 +11,7 @@ use serde_json::{Value, json};
 use std::{path::Path, sync::Arc, time::Duration};
 use tokio::{task::block_in_place, time::timeout};
 
-mod support;
-
-use support::{Brokers, Control, config};
+use crate::support::{Brokers, Control, config};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -193,7 +191,7 @@ async fn a_process_goes_on_when_etcd_comes_back_and_nobody_else_was_there() {
     etcd.call("/v3/kv/deleterange", &lease).unwrap();
 
     let stored = timeout(DEADLINE, async {
-        let mut ticks = tokio::time::interval(support::ms(20));
+        let mut ticks = tokio::time::interval(crate::support::ms(20));
         while store(&opened, &state(9, 1)).is_err() {
             ticks.tick().await;
         }

@@ -1,9 +1,7 @@
 //! What brokers are asked when routing met something unknown.
 
-mod support;
-
+use crate::support::{Brokers, Control, config};
 use pointsman_core::observe::signal::Signal;
-use support::{Brokers, Control, config};
 
 #[tokio::test]
 async fn a_client_that_names_unknown_topics_makes_nobody_ask_for_all_topics() {
