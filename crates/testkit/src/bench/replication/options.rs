@@ -21,7 +21,7 @@ cargo xtask bench --replication [options]
   --seconds N           of a measurement of delay, distance and idle, default 10
   --partitions N        of idle and size, default 20000
   --brokers 1|3         in each cluster, default 1
-  --fleet               three instances on etcd; their costs are added up
+  --fleet               three instances with peer_listen on etcd; their costs are added up
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 

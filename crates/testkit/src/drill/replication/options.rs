@@ -18,7 +18,7 @@ cargo xtask drill replication [options]
   --kills N             default 100
   --clients A,B         the readers of loss, default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs. Java always runs
   --brokers 1|3         in each cluster, default 1. A single broker restarts instead of a leader change
-  --fleet               three instances on etcd, behind a load balancer
+  --fleet               three instances with peer_listen on etcd, behind a load balancer
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to test, default: build it";
 

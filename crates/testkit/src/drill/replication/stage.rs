@@ -1,4 +1,4 @@
-//! Two clusters, and one Pointsman or a fleet that replicates between them.
+//! Two clusters, and one Pointsman or a fleet with peers that replicates between them.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -12,6 +12,7 @@ use crate::drill::copies::Copies;
 use crate::etcd::Etcd;
 use crate::fleet::{self, Balancer, Instance};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, Release, free_ports};
+use crate::partitions::check_settled;
 use crate::process::{last_lines, wait_for};
 use crate::{build, tools};
 
@@ -65,7 +66,8 @@ impl Stage {
             Cluster::spawn(kafka, spec)
         };
         let mut clusters = [spawn(&kafka.release(release)?, NAMES[0])?, spawn(&kafka, NAMES[1])?];
-        let (jobs, ports, admin) = (Jobs::start(&dir)?, free_ports(3)?, free_ports(1)?[0]);
+        // The port after the admin API's is for peers.
+        let (jobs, ports, admin) = (Jobs::start(&dir)?, free_ports(3)?, free_ports(2)?[0]);
         clusters.iter_mut().try_for_each(Cluster::wait_ready)?;
         let (etcd, hosts) = match deployment.is_fleet {
             true => (Etcd::cluster(&tools::etcd()?, 1)?, (0..INSTANCES).map(fleet::host).collect()),
@@ -101,7 +103,7 @@ impl Stage {
             let config = self.config(number, admin, keys);
             self.instances.push(Instance::start(&self.binary, &self.dir, admin, &config)?);
         }
-        self.wait_active(0).and_then(|()| self.wait_quorum())
+        self.wait_active(0).and_then(|()| self.wait_quorum()).and_then(|()| self.wait_peers())
     }
 
     /// Fails for a bad response or a panic in a log.
@@ -160,6 +162,16 @@ impl Stage {
             (0..NAMES.len()).all(|at| status["clusters"][at]["quorum"] == true)
                 && status["virtual_clusters"][0]["one_log"]["left_out"].as_array().is_none_or(Vec::is_empty)
         })
+    }
+
+    /// Waits until each instance of a fleet has a leader and reaches its peers.
+    fn wait_peers(&self) -> Result<(), String> {
+        if self.etcd.is_empty() {
+            return Ok(());
+        }
+        self.instances
+            .iter()
+            .try_for_each(|instance| self.poll(|| check_settled(&instance.get("/v1/status")?)))
     }
 
     /// Waits until a standby is in sync, or none is.
@@ -225,7 +237,10 @@ impl Stage {
     fn config(&self, number: u8, admin: SocketAddr, keys: &str) -> String {
         let state = match self.etcd.is_empty() {
             true => format!("{{ file: '{}' }}", self.dir.join("state.json").display()),
-            false => fleet::state(&self.etcd, fleet::host(number), "on_state_loss: fence"),
+            false => {
+                let keys = format!("on_state_loss: fence, peer_listen: {}:{}", admin.ip(), admin.port() + 1);
+                fleet::state(&self.etcd, fleet::host(number), &keys)
+            }
         };
         // A busy machine must not count as an outage. Killed brokers refuse connections at once.
         let cluster = |(name, servers)| {

@@ -28,7 +28,7 @@ cargo xtask drill synchronous [options]
   --rounds N            of each check, instead of those numbers
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs
   --brokers 1|3         in each cluster, default 1
-  --fleet               three instances on etcd, behind a load balancer
+  --fleet               three instances with peer_listen on etcd, behind a load balancer
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to test, default: build it";
 
