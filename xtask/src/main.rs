@@ -23,7 +23,7 @@ cargo xtask <TASK> [OPTIONS]
 
 Tasks:
   bench            The benchmark against other proxies; --help lists its options
-  ci               The gate: format, tidy, generated pages, tests, clippy, documentation, installation
+  ci [--full [PART]...] [--list]  The gate. --full runs every check or these parts, and allows no skip. --list prints the jobs
   coverage         Write docs/reference/coverage.md
   deb [BINARY] [--version VERSION]  The Debian package of the release, or of another binary
   drill            Failovers of real Kafka under load; --help lists drills and options
@@ -37,7 +37,7 @@ Tasks:
   resident BINARY PROFILE...  Write the linker script that keeps running functions together, from files of Callgrind
   simulate         Pointsman, brokers and clients on a virtual clock, by seed; --help lists options
   tables [--check] Write the tables of Kafka's messages, or say whether they are stale
-  test [FILTER]... Run the tests of both tiers as the gate does; their output stays in target/ci
+  test [FILTER]... Run the tests with such names, of any part; their output stays in target/ci
   tidy             House rules that neither rustfmt nor clippy knows
 ";
 
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
     // These are programs of their own, with a help of their own.
     let passed_on = matches!(name, "bench" | "drill" | "fuzz" | "matrix" | "simulate");
     if name == "help" || !passed_on && args.iter().any(|arg| arg == "--help" || arg == "-h") {
-        print!("{HELP}");
+        print!("{HELP}\n{}", ci::help());
         return ExitCode::SUCCESS;
     }
     let outcome = match name {

@@ -21,6 +21,8 @@ use schema::{Definition, Direction};
 const NEWEST: &str = "4.4.0";
 /// The release that still describes the versions removed by KIP-896.
 const OLD: &str = "3.9.1";
+/// How the line begins by which the gate counts the check as skipped.
+pub(crate) const SKIPPED: &str = "tables: skipped";
 
 /// Writes the tables, or with `--check` fails when they differ from what would be written.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
@@ -31,7 +33,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     };
     if !has("java", "-version") || !has("mvn", "--version") {
         return if check {
-            println!("tables: skipped, java and mvn are needed to read Kafka's definitions");
+            println!("{SKIPPED}, java and mvn are needed to read Kafka's definitions");
             Ok(())
         } else {
             Err("expected java and mvn on the path, to fetch Kafka's definitions".into())

@@ -5,7 +5,7 @@ use std::process::Command;
 /// The tasks that the general help lists.
 fn tasks(help: &str) -> Vec<&str> {
     let list = help.split_once("Tasks:\n").expect("a list of tasks").1;
-    list.lines().filter_map(|line| line.split_whitespace().next()).collect()
+    list.lines().map_while(|line| line.split_whitespace().next()).collect()
 }
 
 fn help_of(args: &[&str]) -> String {

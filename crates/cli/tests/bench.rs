@@ -9,6 +9,7 @@ static MACHINE: Mutex<()> = Mutex::new(());
 
 /// It changes the current directory, so the other tests of this program must not use relative paths.
 #[test]
+#[ignore = "needs all cores"]
 fn scale_measures_a_binary_at_a_relative_path_and_draws_every_curve() {
     let _alone = MACHINE.lock();
     let binary = Path::new(env!("CARGO_BIN_EXE_pointsman"));
@@ -34,6 +35,7 @@ fn scale_measures_a_binary_at_a_relative_path_and_draws_every_curve() {
 
 /// The benchmark fails unless offsets are translated after the switch, and only then.
 #[test]
+#[ignore = "needs all cores"]
 fn one_log_measures_translated_offsets_after_a_switch() {
     let _alone = MACHINE.lock();
     let options = "--one-log --rounds 1 --seconds 1 --binary";

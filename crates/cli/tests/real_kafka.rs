@@ -34,6 +34,20 @@ const LAST: usize = 30;
 /// Brokers are heavy: one test at a time.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
+/// Runs a drill on this build, if Kafka is there and `tools` finds what else it needs.
+fn drill_or_skip<T>(
+    name: &str,
+    tools: impl FnOnce() -> Result<T, String>,
+    drill: fn(&[String]) -> Result<(), String>,
+    args: &str,
+) {
+    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    if kafka_or_skip(name).is_some() && tools().inspect_err(|why| skipped(name, why)).is_ok() {
+        let args = Vec::from_iter(args.split(' ').chain(["--binary", BINARY]).map(str::to_owned));
+        drill(&args).unwrap_or_else(|why| panic!("{name}: {why}"));
+    }
+}
+
 fn partitions(events: &[Event]) -> usize {
     let partition = |e: &Event| match e {
         Event::Ack { p, .. } | Event::Rec { p, .. } => Some(*p),

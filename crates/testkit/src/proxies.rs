@@ -37,7 +37,7 @@ pub(crate) fn nginx() -> Result<(PathBuf, Option<PathBuf>), String> {
 }
 
 /// HAProxy.
-pub(crate) fn haproxy() -> Result<PathBuf, String> {
+pub fn haproxy() -> Result<PathBuf, String> {
     find("haproxy").or_else(|_| apt(&["haproxy"]).and_then(|()| find("haproxy")))
 }
 

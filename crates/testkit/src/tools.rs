@@ -2,6 +2,9 @@
 //!
 //! An error says why a program is not to be had here; a test then skips.
 
+#[cfg(feature = "launch")]
+pub use crate::proxies::haproxy;
+
 use crate::{
     cache, debian,
     process::{run, run_dir},

@@ -21,6 +21,7 @@ fn run(subjects: &str, workloads: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs all cores"]
 fn a_table_and_json_lines_come_out() {
     let workloads = "produce,produce-large,fetch,fetch-small,small,latency,idle";
     let text = run("direct,copy", workloads);
@@ -46,6 +47,7 @@ fn a_table_and_json_lines_come_out() {
 }
 
 #[test]
+#[ignore = "needs all cores"]
 fn the_splice_loop_moves_bytes_both_ways() {
     let text = run("splice", "produce,fetch");
 

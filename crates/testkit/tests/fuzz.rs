@@ -30,6 +30,7 @@ fn every_input_of_the_corpus_passes() {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn some_thousand_inputs_of_every_target_pass() {
     for target in &TARGETS {
         let runs = match target.name {

@@ -1,15 +1,16 @@
 //! What the gate counts: steps with their durations, and tests that passed, failed or were skipped.
 //!
 //! A test that cannot run here passes for cargo; it says `SKIPPED: reason` or `SKIPPED name: reason`, and counts as skipped.
-//! Ignored tests do not: another job runs them.
 
-use super::lanes::Finished;
+use super::{lanes::Finished, times::Times};
+use crate::tables;
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 /// The counts so far.
 #[derive(Debug, Default)]
 pub(crate) struct Report {
     steps: Vec<(&'static str, Duration, bool)>,
+    pub(super) times: Times,
     passed: usize,
     failed: usize,
     skips: BTreeSet<String>,
@@ -36,25 +37,24 @@ impl Report {
         self.outside += usize::from(!line.starts_with("SKIPPED"));
     }
 
-    /// Counts the tests of a job. Returns one line about it, after its whole output if it failed.
+    pub(super) fn skipped(&self) -> usize {
+        self.skips.len()
+    }
+
+    /// Counts the tests of a job. Returns what to print: its whole output if it failed, and a line if its group is complete.
     pub(super) fn job(&mut self, job: &Finished) -> String {
-        let (passed, failed) = (self.passed, self.failed);
+        let failed = self.failed;
         job.output.lines().for_each(|line| self.count(line));
-        let head = format!("{:32} {:7.1} s", job.name, job.duration.as_secs_f64());
-        match (&job.outcome, self.passed - passed) {
-            (Ok(()), 0) => format!("{head}  ok"),
-            (Ok(()), tests) => format!("{head}  ok, tests: {tests}"),
-            (Err(why), _) => {
-                // A lint, or a program that crashes, reports no failed test.
-                self.failed = self.failed.max(failed + 1);
-                self.panics.extend(panics(&job.output));
-                format!("---- {}\n{}\n{head}  FAILED ({why})", job.name, job.output.trim_end())
-            }
-        }
+        let group = self.times.add(job).unwrap_or_default();
+        let Err(why) = &job.outcome else { return group };
+        // A lint, or a program that crashes, reports no failed test.
+        self.failed = self.failed.max(failed + 1);
+        self.panics.extend(panics(&job.output));
+        format!("---- {0}\n{1}\n{0}  FAILED ({why})\n{group}", job.name, job.output.trim_end())
     }
 
     fn count(&mut self, line: &str) {
-        if line.starts_with("SKIPPED") {
+        if line.starts_with("SKIPPED") || line.starts_with(tables::SKIPPED) {
             self.skip(line);
         }
         let Some(result) = line.strip_prefix("test result: ") else { return };
@@ -98,6 +98,11 @@ impl fmt::Display for Report {
 mod tests {
     use super::*;
 
+    fn finished(output: &str, outcome: Result<(), String>) -> Finished {
+        let (start, duration) = Default::default();
+        Finished { name: "a".into(), group: "", start, duration, output: output.into(), outcome }
+    }
+
     #[test]
     fn results_are_summed_and_skips_are_not_passes() {
         let mut report = Report::default();
@@ -113,7 +118,7 @@ mod tests {
         ] {
             report.count(line);
         }
-        report.skip("tables: skipped, java is needed");
+        report.count("tables: skipped, java is needed");
         report.step("tests", Duration::from_millis(1_500), false);
 
         let expected = "\
@@ -133,7 +138,7 @@ tests                1.5 s  FAILED
         let mut report = Report::default();
         let outcome = Err("why".into());
 
-        report.job(&Finished { name: "a".into(), duration: Duration::ZERO, output: output.into(), outcome });
+        report.job(&finished(output, outcome));
 
         let expected = "failed: 'bad' panicked at a.rs:2:1:\n    no fence\n0 passed, 1 failed, 0 skipped\n";
         assert_eq!(report.to_string(), expected);
@@ -142,19 +147,12 @@ tests                1.5 s  FAILED
     #[test]
     fn output_is_shown_only_after_a_failure_and_a_crash_counts_as_one() {
         let mut report = Report::default();
-        let mut shown = |output: &str, outcome| {
-            report.job(&Finished {
-                name: "a".into(),
-                duration: Duration::from_secs(2),
-                output: output.into(),
-                outcome,
-            })
-        };
+        let mut shown = |output: &str, outcome| report.job(&finished(output, outcome));
         let good = shown("noise\ntest result: ok. 3 passed; 0 failed; 0 ignored", Ok(()));
-        assert!(good.starts_with("a ") && good.ends_with(" 2.0 s  ok, tests: 3"), "{good}");
+        assert_eq!(good, "");
         for output in ["panicked\ntest result: FAILED. 1 passed; 2 failed; 0 ignored", "stack overflow"] {
             let bad = shown(output, Err("why".into()));
-            assert!(bad.contains(output) && bad.ends_with("FAILED (why)"), "{bad}");
+            assert!(bad.contains(output) && bad.ends_with("FAILED (why)\n"), "{bad}");
         }
         assert_eq!(report.to_string(), "4 passed, 3 failed, 0 skipped\n");
     }

@@ -1,18 +1,24 @@
-//! A short form of `cargo xtask drill day`.
+//! Short forms of `cargo xtask drill day`.
 
-use super::{BINARY, ONE_AT_A_TIME};
-use pointsman_testkit::{drill::day, skip::kafka_or_skip};
-use std::sync::PoisonError;
+use super::drill_or_skip;
+use pointsman_testkit::{drill::day, tools};
+
+fn play(args: &[String]) -> Result<(), String> {
+    day::run(&day::Options::parse(args)?)
+}
+
+#[test]
+#[ignore = "needs Apache Kafka, etcd and HAProxy"]
+fn a_short_day_in_the_recommended_set_up_gives_no_wrong_result() {
+    let args = "--setup copy+peers --clients java --length 25 --patience 180 \
+                --events switch,kill-leader,lose,return,grow,switch";
+    drill_or_skip("a day in the recommended set-up", || tools::etcd().and(tools::haproxy()), play, args);
+}
 
 #[test]
 #[ignore = "needs Apache Kafka"]
 fn a_short_day_in_a_mesh_gives_no_wrong_result() {
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    if kafka_or_skip("a_short_day_in_a_mesh_gives_no_wrong_result").is_none() {
-        return;
-    }
     let args = "--setup mesh --clients java --length 25 --patience 180 \
-                --events lose,return,switch,migrate,switch-b,restart,reset,grow --binary";
-    let args: Vec<String> = args.split(' ').chain([BINARY]).map(str::to_owned).collect();
-    day::run(&day::Options::parse(&args).expect("valid options")).expect("the day passes");
+                --events lose,return,switch,migrate,switch-b,restart,reset,grow";
+    drill_or_skip("a day in a mesh", || Ok(()), play, args);
 }

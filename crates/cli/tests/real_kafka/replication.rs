@@ -1,32 +1,49 @@
-//! Short forms of `cargo xtask drill replication` and `cargo xtask drill synchronous`.
+//! Short forms of `cargo xtask drill replication` and `cargo xtask drill synchronous`, alone and in a fleet with peers.
 
-use super::{BINARY, ONE_AT_A_TIME};
+use super::drill_or_skip;
 use pointsman_testkit::{
+    clients::{ClientKind, install},
     drill::replication::{self, synchronous},
-    skip::kafka_or_skip,
+    tools,
 };
-use std::sync::PoisonError;
+
+const KILLS_AND_LOSS: &str = "--checks kills,loss --kills 3 --clients java";
+const ONE_LOSS: &str = "--checks loss --rounds 1 --clients java,librdkafka";
+
+fn asynchronous(args: &[String]) -> Result<(), String> {
+    replication::run(&replication::Options::parse(args)?)
+}
+
+fn synchronous(args: &[String]) -> Result<(), String> {
+    synchronous::run(&synchronous::Options::parse(args)?)
+}
 
 #[test]
 #[ignore = "needs Apache Kafka"]
 fn the_copy_survives_kills_and_the_loss_of_the_primary() {
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    if kafka_or_skip("the_copy_survives_kills_and_the_loss_of_the_primary").is_none() {
-        return;
-    }
-    let args = "--checks kills,loss --kills 3 --clients java --binary";
-    let args: Vec<String> = args.split(' ').chain([BINARY]).map(str::to_owned).collect();
-    replication::run(&replication::Options::parse(&args).expect("valid options")).expect("the drill passes");
+    drill_or_skip("kills and a loss", || Ok(()), asynchronous, KILLS_AND_LOSS);
+}
+
+#[test]
+#[ignore = "needs Apache Kafka and etcd"]
+fn the_copy_of_a_fleet_survives_kills_and_the_loss_of_the_primary() {
+    drill_or_skip(
+        "kills and a loss in a fleet",
+        tools::etcd,
+        asynchronous,
+        &format!("{KILLS_AND_LOSS} --fleet"),
+    );
 }
 
 #[test]
 #[ignore = "needs Apache Kafka"]
 fn a_destroyed_cluster_takes_no_acknowledged_record_with_it() {
-    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    if kafka_or_skip("a_destroyed_cluster_takes_no_acknowledged_record_with_it").is_none() {
-        return;
-    }
-    let args = "--checks loss --rounds 1 --clients java,librdkafka --binary";
-    let args: Vec<String> = args.split(' ').chain([BINARY]).map(str::to_owned).collect();
-    synchronous::run(&synchronous::Options::parse(&args).expect("valid options")).expect("the drill passes");
+    drill_or_skip("a synchronous loss", || install(ClientKind::Librdkafka), synchronous, ONE_LOSS);
+}
+
+#[test]
+#[ignore = "needs Apache Kafka and etcd"]
+fn a_fleet_loses_no_acknowledged_record_with_a_destroyed_cluster() {
+    let tools = || tools::etcd().and(install(ClientKind::Librdkafka));
+    drill_or_skip("a synchronous loss in a fleet", tools, synchronous, &format!("{ONE_LOSS} --fleet"));
 }

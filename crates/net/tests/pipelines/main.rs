@@ -17,7 +17,8 @@ use tokio::{task::JoinSet, time::timeout};
 use world::{Entrance, World};
 
 /// Half of them for each [`Entrance`].
-const SEEDS: u64 = 1_000;
+const SEEDS: u64 = 40;
+const MANY_SEEDS: u64 = 1_000;
 const CLIENTS: u64 = 32;
 /// Every wait ends by then.
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -27,10 +28,10 @@ fn from_env(name: &str) -> Option<u64> {
 }
 
 /// Plays every second seed.
-async fn play(entrance: Entrance) {
+async fn play(entrance: Entrance, seeds: u64) {
     let first = u64::from(entrance == Entrance::Slots);
     let one = from_env("PIPELINES_SEED");
-    let seeds = from_env("PIPELINES_SEEDS").unwrap_or(SEEDS);
+    let seeds = from_env("PIPELINES_SEEDS").unwrap_or(seeds);
     let world = World::new(entrance).await;
     for seed in
         (first..seeds).step_by(2).filter(|_| one.is_none()).chain(one.filter(|seed| seed % 2 == first))
@@ -53,15 +54,23 @@ async fn play(entrance: Entrance) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_answer_arrives_in_order_and_as_it_was_given_on_one_port() {
-    play(Entrance::OnePort).await;
+    play(Entrance::OnePort, SEEDS).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_answer_arrives_in_order_and_as_it_was_given_on_ports_of_slots_after_a_switch() {
-    play(Entrance::Slots).await;
+    play(Entrance::Slots, SEEDS).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_answer_arrives_in_order_and_as_it_was_given_through_a_mesh() {
-    play(Entrance::Mesh).await;
+    play(Entrance::Mesh, SEEDS).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs minutes"]
+async fn every_answer_arrives_in_order_and_as_it_was_given_with_many_seeds() {
+    for entrance in [Entrance::OnePort, Entrance::Slots, Entrance::Mesh] {
+        play(entrance, MANY_SEEDS).await;
+    }
 }

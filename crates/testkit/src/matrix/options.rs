@@ -18,7 +18,7 @@ cargo xtask matrix [options]
                         With it, this shape alone is run, unless --shape says otherwise
   --secure              clients log in over TLS, to the brokers and to Pointsman, and Pointsman to the brokers
   --security            instead of all this: every transport and login on both sides, pairwise, with four clients
-  --quick               only the cases that the gate runs
+  --quick               only the cases that `cargo xtask ci --full` runs
   --binary FILE         the pointsman to test, default: cargo build";
 
 /// How Pointsman is reached.

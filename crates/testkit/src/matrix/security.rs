@@ -26,7 +26,7 @@ const RECORDS: usize = 50;
 /// How many seconds a login lasts where clients and Pointsman are to log in again on open connections (KIP-368). Whoever stands still for half of
 /// that, on a busy machine, does so too late; then the longer one is tried.
 const LIFETIMES: [u64; 2] = [2, 8];
-/// The number of cases in the gate: each login and transport on both sides, and each client.
+/// The number of cases of `--quick`: each login and transport on both sides, and each client.
 const QUICK: usize = 6;
 const LIMIT: Duration = Duration::from_secs(180);
 

@@ -6,6 +6,8 @@
 //! | [`one_log`] | commits that expire or are made in transactions, lost records, topics that are created again, starts with an old state or none |
 //! | [`producers`] | the retry rules of four client libraries |
 //! | [`transactions`] | transactions of both protocol versions |
+//!
+//! `cargo xtask test sim::` runs them.
 
 pub mod fleet;
 pub mod one_log;

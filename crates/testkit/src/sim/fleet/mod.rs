@@ -251,6 +251,7 @@ mod tests {
     use super::{Guard, run};
 
     #[test]
+    #[ignore = "needs minutes"]
     fn no_acknowledgement_of_an_older_generation_follows_a_newer_one() {
         let seeds = std::env::var("SIM_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(200);
         let terms: usize = (0..seeds).map(|seed| run(seed, None).unwrap_or_else(|e| panic!("{e}"))).sum();
@@ -259,6 +260,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs minutes"]
     fn each_guard_is_missed_when_it_is_off() {
         let is_needless = |guard: &Guard| {
             let found = (0..2_000).find_map(|seed| run(seed, Some(*guard)).err());

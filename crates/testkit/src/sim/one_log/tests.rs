@@ -12,6 +12,7 @@ fn from_env(name: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn every_record_is_read_and_none_again_that_was_committed() {
     if let Some(seed) = from_env("ONE_LOG_SEED") {
         let (result, trace) = run(seed, Without::Nothing, true);
@@ -38,7 +39,7 @@ fn is_noticed(without: Without) {
 
 /// A test for each rule, so that a failure names it.
 macro_rules! noticed {
-    ($($name:ident: $rule:ident,)*) => { $(#[test] fn $name() { is_noticed(Without::$rule); })* };
+    ($($name:ident: $rule:ident,)*) => { $(#[test] #[ignore = "needs minutes"] fn $name() { is_noticed(Without::$rule); })* };
 }
 
 noticed! {

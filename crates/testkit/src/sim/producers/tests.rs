@@ -43,16 +43,19 @@ fn none_is_faulty(setup: Setup, seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn producers_lose_nothing_and_keep_their_order() {
     none_is_faulty(SETUP, seeds());
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn nor_do_they_with_one_connection_to_each_leader() {
     none_is_faulty(Setup { moving_leaders: false, ..SETUP }, seeds());
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn every_broken_rule_is_noticed() {
     for broken in [Broken::OrderGuard, Broken::Ids, Broken::Generation] {
         let setup = Setup { broken, ..SETUP };
@@ -65,6 +68,7 @@ fn every_broken_rule_is_noticed() {
 /// Seeds at which an order guard that remembered the first failed batch alone, and forgot it when it came again, let others
 /// overtake.
 #[test]
+#[ignore = "needs minutes"]
 fn histories_that_once_were_faulty_are_not() {
     for seed in [1801, 9980] {
         for moving_leaders in [false, true] {
@@ -76,6 +80,7 @@ fn histories_that_once_were_faulty_are_not() {
 /// kafka-python sends the batch that failed last first. The order guard puts most of it right; what is left happens to it at any
 /// broker, when a connection is lost.
 #[test]
+#[ignore = "needs minutes"]
 fn a_careless_client_is_told_of_errors_but_loses_nothing() {
     let setup = Setup { careless_clients: true, ..SETUP };
     let all = (0..SEEDS).flat_map(|seed| faults(seed, setup));

@@ -12,6 +12,7 @@ fn from_env(name: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn transactions_are_whole_or_not_there_and_their_producers_go_on() {
     if let Some(seed) = from_env("TRANSACTION_SEED") {
         panic!("replayed seed {seed}: {:?}", run(seed, Broken::Nothing));
@@ -32,6 +33,7 @@ fn transactions_are_whole_or_not_there_and_their_producers_go_on() {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn every_broken_rule_is_noticed() {
     for broken in [Broken::Passed, Broken::Raw, Broken::AbortPassed, Broken::OldIdAsked] {
         let caught = (0..SEEDS_TO_CATCH).find_map(|seed| Some((seed, run(seed, broken).err()?)));
@@ -42,6 +44,7 @@ fn every_broken_rule_is_noticed() {
 
 /// What a producer's error hides: the records themselves.
 #[test]
+#[ignore = "needs minutes"]
 fn without_the_mechanism_transactions_are_half_committed() {
     let half = |fault: &String| fault.contains("records are committed");
     let found =
