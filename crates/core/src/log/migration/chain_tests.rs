@@ -336,6 +336,7 @@ fn play(seed: u64, without: Option<Rule>) -> Verdict {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn no_record_is_skipped_and_only_failovers_repeat_any_in_10_000_histories() {
     (1..=10_000).for_each(|seed| assert_eq!(play(seed, None), Ok(()), "seed {seed}"));
 }

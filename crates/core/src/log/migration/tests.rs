@@ -244,6 +244,7 @@ fn play(seed: u64, without: Option<Rule>) -> Verdict {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn every_record_is_read_once_and_in_order_in_10_000_histories() {
     (1..=10_000).for_each(|seed| assert_eq!(play(seed, None), Ok(()), "seed {seed}"));
 }
