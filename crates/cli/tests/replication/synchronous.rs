@@ -78,11 +78,22 @@ fn so_it_is_in_a_fleet() {
     in_fleet("so_it_is_in_a_fleet", PATIENT, nothing_acknowledged_is_lost);
 }
 
+#[test]
+#[ignore = "needs etcd"]
+fn so_it_is_with_peers() {
+    let fleet = "on_state_loss: fence, peer_listen: '127.0.0.1:0'";
+    in_fleet_with("so_it_is_with_peers", fleet, PATIENT, nothing_acknowledged_is_lost);
+}
+
 fn in_fleet(test: &str, keys: &str, play: impl FnOnce(&World)) {
+    in_fleet_with(test, "on_state_loss: fence", keys, play);
+}
+
+fn in_fleet_with(test: &str, fleet: &str, keys: &str, play: impl FnOnce(&World)) {
     let Some(etcd) = etcd_or_skip(test) else { return };
     let mut world = configured(2, keys);
     (0..3).for_each(|at| {
-        world.add_instance(&state(std::slice::from_ref(&etcd), host(at), "on_state_loss: fence"));
+        world.add_instance(&state(std::slice::from_ref(&etcd), host(at), fleet));
     });
     until_protected(&world, true);
     play(&world);
