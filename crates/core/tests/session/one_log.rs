@@ -5,6 +5,7 @@
 mod acknowledgements;
 mod created_again;
 mod outage;
+pub(crate) mod synchronous;
 
 use crate::{
     bodies::{TopicPartitions, code, each, errors, fetch, good, list_offsets, of, offset_for_leader_epoch},

@@ -5,7 +5,7 @@ use crate::{
         LEAVE_GROUP, OFFSET_COMMIT, SIDING, UNKNOWN_MEMBER_ID, World, after_an_outage, of_transaction,
     },
     harness::MS,
-    one_log::{PRIMARY, SECONDARY, SPANS, cluster_of},
+    one_log::{PRIMARY, SECONDARY, SPANS, cluster_of, synchronous::protect},
     transactions::{END_TXN, TXN_OFFSET_COMMIT},
 };
 use pointsman_core::cluster::topology::CoordinatorKind::Transaction;
@@ -118,6 +118,30 @@ fn a_commit_is_told_whatever_comes_of_the_other_clusters() {
         assert_eq!(world.rig.reply().i16("ErrorCode"), 0);
         assert!(world.rig.commits.all().is_empty(), "nothing is in doubt");
     }
+}
+
+#[test]
+fn a_failover_confirms_no_commit_that_a_synchronous_standby_may_lack() {
+    let outcomes = [0, 1_000].map(|fenced_ms| {
+        let mut world = World::exactly_once();
+        assert_eq!(world.send_offset(170), 0);
+        let unprotected = world.rig.one_log.clone();
+        protect(&mut world.rig);
+        world.rig.ask(END_TXN, 3, &world.producer().with("Committed", true));
+        let sent = world.rig.sent_one();
+        world.rig.answer(&sent, &Struct::new());
+        let holds_planned_switch = !world.rig.session.is_settled();
+
+        world.rig.fence();
+        world.rig.wait(fenced_ms * MS);
+        world.rig.one_log = unprotected;
+        world.rig.switch_back();
+
+        let is_refused = world.rig.reply().i16("ErrorCode") != 0;
+        let is_in_doubt = !world.rig.commits.all().is_empty();
+        [holds_planned_switch, is_refused, is_in_doubt]
+    });
+    assert_eq!(outcomes, [[true; 3]; 2]);
 }
 
 /// The group gets them again when the cluster is back.

@@ -14,6 +14,7 @@ use crate::{
 use pointsman_wire::{
     ApiKey, Batches,
     batch::BatchEvent,
+    error::DecodeError,
     record::int64,
     value::{self, Struct},
 };
@@ -35,14 +36,38 @@ struct Reading<'a> {
     answer: &'a Struct,
 }
 
+/// Why it is not known what a standby needs for an answer. Such an answer never leaves.
+pub(super) enum Unchecked {
+    /// The connection is closed.
+    Undecodable(DecodeError),
+    /// Its cluster or its topic is gone. The client gets an error, and retries.
+    Unplaced,
+}
+
+/// What follows from a complete answer.
+pub(super) enum Checked {
+    Leaves,
+    Waits(Held),
+}
+
 impl Session {
-    /// Reads a complete answer. `None`: it can leave.
-    pub(super) fn hold_answer(&mut self, id: ExchangeId, entry: &Entry, now: Now) -> Option<Held> {
-        let (synchronous, exchange) = (self.synchronous()?.clone(), self.exchange_of(id)?);
+    /// Reads a complete answer.
+    pub(super) fn hold_answer(
+        &mut self,
+        id: ExchangeId,
+        entry: &Entry,
+        now: Now,
+    ) -> Result<Checked, Unchecked> {
+        let Some(synchronous) = self.synchronous().cloned() else { return Ok(Checked::Leaves) };
+        let exchange = self.exchange_of(id).ok_or(Unchecked::Unplaced)?;
         let (key, may_have_failed) = (exchange.rule.key, entry.is_unordered && !exchange.scan.has_succeeded);
         let is_alone = synchronous.awaited.is_empty() && !synchronous.refuses();
-        if is_alone && !may_have_failed && entry.duplicates.is_empty() {
-            return None;
+        // A request that stands for another one only renews a producer id. An empty frame is the refusal of a branch.
+        let says_nothing = exchange.stands_for.is_some()
+            || matches!(&exchange.state, State::Silent)
+            || matches!(&exchange.state, State::Ready(frame) if frame.is_empty());
+        if says_nothing || (is_alone && !may_have_failed && entry.duplicates.is_empty()) {
+            return Ok(Checked::Leaves);
         }
         let mut answer = self.decoded_answer(id)?;
         if may_have_failed
@@ -53,13 +78,25 @@ impl Session {
         {
             self.awaiting.failed_at = Some(now);
         }
-        let view = self.view_of(id)?;
+        let view = self.view_of(id);
+        let is_unplaced = |topic| view.as_ref().and_then(|view| name(topic, &view.context())).is_none();
+        if !is_alone && topics_with_data(key, &answer).any(is_unplaced) {
+            return Err(Unchecked::Unplaced);
+        }
+        let Some(view) = view else {
+            let is_commit = !is_alone && entry.committer.is_some() && answer.i16("ErrorCode") == 0;
+            let producer = self.exchange_of(id).and_then(|of| of.scan.ends_for).filter(|_| is_commit);
+            let Some(producer) = producer else { return Ok(Checked::Leaves) };
+            self.virtual_cluster.home().commits.asked(producer);
+            return Err(Unchecked::Unplaced);
+        };
         let cx = view.context();
         if !entry.duplicates.is_empty() {
             acknowledge(&mut answer, &entry.duplicates, &cx);
             self.replace_answer(id, &answer);
         }
-        let (scan, timeout) = (&self.exchange_of(id)?.scan, synchronous.copy.synchronous.timeout);
+        let scan = &self.exchange_of(id).ok_or(Unchecked::Unplaced)?.scan;
+        let timeout = synchronous.copy.synchronous.timeout;
         let until = now + if Rule::Decision.holds() { timeout + SYNC_DECISION } else { timeout / 2 };
         let needs_standby = matches!(key, ApiKey::PRODUCE | ApiKey::END_TXN);
         let mut held = Held { term: synchronous.term, since: now, until, needs_standby, ..Held::default() };
@@ -85,9 +122,11 @@ impl Session {
                     .map(|group| Job::Commit(group.into(), partitions));
             }
             ApiKey::END_TXN if answer.i16("ErrorCode") == 0 && Rule::Transaction.holds() => {
-                held.job = Some(Job::Transaction(entry.committer?));
+                // An abort has no committer.
+                let Some(committer) = entry.committer else { return Ok(Checked::Leaves) };
+                held.job = Some(Job::Transaction(committer));
                 // If the client gets no answer, it must not conclude that the transaction was aborted.
-                cx.chain.commits.asked(scan.ends_for?);
+                cx.chain.commits.asked(scan.ends_for.ok_or(Unchecked::Unplaced)?);
             }
             ApiKey::CREATE_TOPICS | CREATE_PARTITIONS if Rule::Topic.holds() => {
                 held.needs = reading.created(&entry.created);
@@ -98,17 +137,18 @@ impl Session {
             // So the copier works on all of them at once.
             held.needs.iter().for_each(|need| _ = marks.meets(need, None));
         }
-        (!held.needs.is_empty() || held.job.is_some() || held.has_unstable).then_some(held)
+        let waits = !held.needs.is_empty() || held.job.is_some() || held.has_unstable;
+        Ok(if waits { Checked::Waits(held) } else { Checked::Leaves })
     }
 
     /// Takes the batches out of the answer to a Fetch that a standby may lack. The client asks for them again.
-    pub(super) fn cut_uncopied(&mut self, id: ExchangeId) {
-        let (Some(mut answer), Some(view), Some(synchronous)) =
-            (self.decoded_answer(id), self.view_of(id), self.synchronous())
-        else {
-            return;
-        };
+    pub(super) fn cut_uncopied(&mut self, id: ExchangeId) -> Result<(), Unchecked> {
+        let Some(synchronous) = self.synchronous().cloned() else { return Ok(()) };
+        let (mut answer, view) = (self.decoded_answer(id)?, self.view_of(id).ok_or(Unchecked::Unplaced)?);
         let cx = view.context();
+        if topics_with_data(ApiKey::FETCH, &answer).any(|topic| name(topic, &cx).is_none()) {
+            return Err(Unchecked::Unplaced);
+        }
         for topic in answer.structs_mut(FETCHED[0]) {
             let Some(name) = name(topic, &cx).filter(|name| synchronous.covers(name)) else { continue };
             for entry in topic.structs_mut(FETCHED[1]) {
@@ -122,17 +162,18 @@ impl Session {
             }
         }
         self.replace_answer(id, &answer);
+        Ok(())
     }
 
-    fn decoded_answer(&mut self, id: ExchangeId) -> Option<Struct> {
-        let exchange = self.exchange(id)?;
+    fn decoded_answer(&mut self, id: ExchangeId) -> Result<Struct, Unchecked> {
+        let exchange = self.exchange(id).ok_or(Unchecked::Unplaced)?;
         if let State::Gathered(pieces) = &exchange.state {
             exchange.state = State::Ready(pieces.concat().into());
         }
-        let State::Ready(frame) = &exchange.state else { return None };
+        let State::Ready(frame) = &exchange.state else { return Err(Unchecked::Unplaced) };
         let decoded =
             value::decode_response(exchange.rule.key.0, exchange.version, &frame.slice(frame.len().min(4)..));
-        decoded.ok().map(|(_, answer)| answer)
+        decoded.map(|(_, answer)| answer).map_err(Unchecked::Undecodable)
     }
 
     fn replace_answer(&mut self, id: ExchangeId, answer: &Struct) {
@@ -201,6 +242,19 @@ impl Reading<'_> {
             .map(|partition| Need { of: (partition.clone(), Uuid::nil()), number: 0, is_write: true })
             .collect()
     }
+}
+
+/// The topics of which an answer acknowledges or shows something.
+fn topics_with_data(key: ApiKey, answer: &Struct) -> impl Iterator<Item = &Struct> {
+    let layout @ [topics, partitions, _] = match key {
+        ApiKey::PRODUCE => PRODUCED,
+        ApiKey::FETCH | ApiKey::SHARE_FETCH => FETCHED,
+        _ => LISTED,
+    };
+    let has_data = move |entry: &Struct| {
+        entry.i16("ErrorCode") == 0 && (layout != FETCHED || batches(entry).next().is_some())
+    };
+    answer.structs(topics).filter(move |topic| topic.structs(partitions).any(has_data))
 }
 
 /// Answers resent batches as a broker does.

@@ -21,6 +21,7 @@ use crate::{
     rules::{Fail, Side},
     snapshot::VirtualCluster,
 };
+use answers::{Checked, Unchecked};
 use pointsman_wire::ApiKey;
 use std::{collections::BTreeMap, mem::take, sync::Arc, task::Waker};
 
@@ -105,6 +106,12 @@ impl Awaiting {
 }
 
 impl Session {
+    /// Whether a transaction is committed, and its offsets are being written on other clusters. The wait for its copy follows.
+    fn is_writing_offsets(&self, id: ExchangeId, entry: &Entry) -> bool {
+        entry.committer.is_some()
+            && self.exchange_of(id).is_some_and(|of| matches!(of.state, State::Asking(_)))
+    }
+
     /// In a mesh only branches have it.
     #[inline]
     fn synchronous(&self) -> Option<&Arc<Synchronous>> {
@@ -128,7 +135,15 @@ impl Session {
             match self.exchange_of(id) {
                 None => return false,
                 Some(exchange) if !exchange.is_complete() => return true,
-                Some(_) if entry.held.is_none() => entry.held = self.hold_answer(id, entry, now),
+                Some(_) if entry.held.is_none() => match self.hold_answer(id, entry, now) {
+                    Ok(Checked::Leaves) => {}
+                    Ok(Checked::Waits(held)) => entry.held = Some(held),
+                    Err(why) => {
+                        self.awaiting.failed_at =
+                            entry.is_unordered.then_some(now).or(self.awaiting.failed_at);
+                        self.withhold(id, &why, now, out);
+                    }
+                },
                 Some(_) => {}
             }
             let Some(held) = &mut entry.held else { return false };
@@ -139,7 +154,7 @@ impl Session {
             match self.outcome(held, None) {
                 Outcome::Waits if now < held.until || self.is_switching() => is_blocked = true,
                 Outcome::Waits if !Rule::Decision.holds() => {}
-                Outcome::Copied => self.release(id, held, now),
+                Outcome::Copied => self.release(id, held, now, out),
                 Outcome::Waits | Outcome::Failed => {
                     self.awaiting.failed_at = entry.is_unordered.then_some(now).or(self.awaiting.failed_at);
                     self.give_up(id, now, out);
@@ -200,22 +215,45 @@ impl Session {
         (partition, id.unwrap_or_default())
     }
 
-    fn release(&mut self, id: ExchangeId, held: &Held, now: Now) {
+    fn release(&mut self, id: ExchangeId, held: &Held, now: Now, out: &mut Output) {
         let Some(exchange) = self.exchange_of(id) else { return };
         match (exchange.rule.key, exchange.scan.ends_for, self.synchronous()) {
             (ApiKey::PRODUCE, _, Some(of)) => of.waits.add(now.saturating_sub(held.since)),
             (ApiKey::END_TXN, Some(producer), _) => self.virtual_cluster.home().commits.settled(producer),
-            _ if held.has_unstable => self.cut_uncopied(id),
+            _ if held.has_unstable => self.release_copied(id, now, out),
             _ => {}
         }
     }
 
+    fn release_copied(&mut self, id: ExchangeId, now: Now, out: &mut Output) {
+        if let Err(why) = self.cut_uncopied(id) {
+            self.withhold(id, &why, now, out);
+        }
+    }
+
+    fn withhold(&mut self, id: ExchangeId, why: &Unchecked, now: Now, out: &mut Output) {
+        let Unchecked::Undecodable(error) = why else { return self.replace_by_error(id, now, out) };
+        let Some(exchange) = self.exchange(id) else { return };
+        exchange.state = State::Parked;
+        let detail = format!(
+            "an answer to api key {} cannot be compared with the standby: {error}",
+            exchange.rule.key
+        );
+        close(CloseReason::BadResponse, detail, out);
+    }
+
     fn give_up(&mut self, id: ExchangeId, now: Now, out: &mut Output) {
+        match self.exchange_of(id).map(|exchange| exchange.rule.key) {
+            Some(ApiKey::FETCH) => self.release_copied(id, now, out),
+            // A retry would fail, and the first record waits in any case.
+            Some(ApiKey::CREATE_TOPICS | CREATE_PARTITIONS) => {}
+            _ => self.replace_by_error(id, now, out),
+        }
+    }
+
+    fn replace_by_error(&mut self, id: ExchangeId, now: Now, out: &mut Output) {
         let Some(exchange) = self.exchange(id) else { return };
         match (exchange.rule.key, exchange.rule.fail) {
-            (ApiKey::FETCH, _) => self.cut_uncopied(id),
-            // A retry would fail, and the first record waits in any case.
-            (ApiKey::CREATE_TOPICS | CREATE_PARTITIONS, _) => {}
             (ApiKey::PRODUCE, Fail::Partitions(shape, _)) => {
                 let (api, scan) = (exchange.api(), take(&mut exchange.scan));
                 exchange.state = State::Parked;
@@ -238,6 +276,7 @@ impl Session {
         if scope.is_some() && scope != of_chain(before).map(|of| of.scope) {
             self.note_in_flight();
         }
+        let had_standby = of_chain(before).is_some_and(|of| !of.awaited.is_empty());
         let mut entries = take(&mut self.awaiting.entries);
         entries.retain(|&id, entry| {
             if self.is_switching() || !self.is_orphan(id) {
@@ -256,7 +295,9 @@ impl Session {
                     return false;
                 }
             }
-            if let (Some(_), Some(exchange)) = (entry.held.take(), self.exchange(id)) {
+            let is_uncopied =
+                entry.held.take().is_some() || (had_standby && self.is_writing_offsets(id, entry));
+            if let Some(exchange) = self.exchange(id).filter(|_| is_uncopied) {
                 (exchange.state, exchange.scan.has_succeeded) = (State::Whole, false);
             }
             entry.is_unordered

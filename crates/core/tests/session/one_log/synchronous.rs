@@ -1,0 +1,63 @@
+//! With `replication: synchronous`, an answer leaves only if it is known that the standby has what it says.
+
+use super::{ONE, PRIMARY, SPANS, after_switch, change};
+use crate::{
+    bodies::{code, errors, good, produce},
+    harness::{Rig, Sent},
+};
+use pointsman_core::{limits::LOOKUP_WAIT, log::synchronous::Synchronous, observe::metrics::CloseReason};
+use pointsman_wire::value::{Struct, encode_response};
+use std::sync::Arc;
+
+const PRODUCE: i16 = 0;
+const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
+
+/// Answers wait for the primary, which copies nothing.
+pub(crate) fn protect(rig: &mut Rig) {
+    let (marks, awaited) = ([(PRIMARY, Arc::default())].into(), vec![PRIMARY]);
+    let synchronous = Synchronous { marks, in_sync: awaited.clone(), awaited, ..Synchronous::default() };
+    change(rig, |one_log| one_log.synchronous = Some(synchronous.into()));
+}
+
+/// A Produce in flight, and the broker's acknowledgement.
+fn produced(version: i16) -> (Rig, Sent, Struct) {
+    let mut rig = after_switch(SPANS);
+    change(&mut rig, |one_log| one_log.logs = Default::default());
+    protect(&mut rig);
+    let mut request = produce(ONE, -1, None);
+    for topic in request.structs_mut("TopicData").filter(|_| version >= 13) {
+        topic.remove("Name");
+        topic.set("TopicId", *rig.virtual_id("orders").as_bytes());
+    }
+    rig.ask(PRODUCE, version, &request);
+    let sent = rig.sent_one();
+    let answer = good(&sent);
+    (rig, sent, answer)
+}
+
+#[test]
+fn an_acknowledgement_that_cannot_be_decoded_closes_the_connection() {
+    let (mut rig, sent, mut answer) = produced(9);
+    rig.provokes_bad_response = true;
+    let partitions = answer.structs_mut("Responses").flat_map(|of| of.structs_mut("PartitionResponses"));
+    partitions.for_each(|partition| partition.set("ErrorMessage", "text"));
+    let mut frame = encode_response(PRODUCE, 9, sent.correlation, &answer).expect("a frame").to_vec();
+    let text = frame.windows(4).position(|bytes| bytes == b"text").expect("the message");
+    frame[text] = 0xff;
+
+    rig.respond(sent.to, &frame);
+
+    assert_eq!(rig.raw_replies().len(), 0);
+    assert_eq!(rig.close.as_ref().map(|close| close.reason), Some(CloseReason::BadResponse));
+}
+
+#[test]
+fn an_acknowledgement_of_an_unknown_topic_id_becomes_an_error() {
+    let (mut rig, sent, mut answer) = produced(13);
+    answer.structs_mut("Responses").for_each(|topic| topic.set("TopicId", [0x77_u8; 16]));
+
+    rig.answer(&sent, &answer);
+    rig.wait(LOOKUP_WAIT);
+
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("", 0, NOT_ENOUGH_REPLICAS_AFTER_APPEND)]);
+}
