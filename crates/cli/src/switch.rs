@@ -108,12 +108,18 @@ fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<
     let virtual_cluster = status["virtual_clusters"].as_array()?.iter().find(|v| v["name"] == name)?;
     let chain = chain_of(virtual_cluster, decided)?;
     let of_decision = |s: &&Value| s["generation"].as_u64() >= decided["generation"].as_u64();
-    let switch = chain["switches"].as_array()?.iter().rev().find(of_decision)?;
+    let mut switches = chain["switches"].as_array()?.iter().rev().filter(of_decision);
+    let switch = switches.next()?;
     // With one log the new cluster serves only when the spans are stored.
     let opens_logs =
         chain["one_log"].is_object() && chain["active"].is_null() && !chain["switches"][0]["to"].is_null();
     if opens_logs || !chain["draining"].is_null() {
         return None;
+    }
+    if let Some(revert) =
+        switches.next().filter(|next| next["cause"] == "behind" && next["from"] != next["to"])
+    {
+        return Some(Err(Error::Uncertain(format!("{name}: {}", text(&revert["reason"])))));
     }
     let cluster = |key: &str| switch[key].as_str().unwrap_or("none").to_owned();
     let words =

@@ -218,6 +218,7 @@ fn one_log_status(stranded: &Stranded) -> OneLogStatus {
                 at_most: 70,
             }],
         }),
+        switch_fault: Some("the state cannot be stored: No space left on device".into()),
         copy_faults: vec![pointsman_core::observe::status::CopyFault {
             cluster: "tertiary".into(),
             error: "timed out".into(),

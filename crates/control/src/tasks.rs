@@ -14,17 +14,29 @@ pub struct Tasks {
     pub tracker: TaskTracker,
     /// Ends the tasks.
     pub stop: CancellationToken,
+    /// Cancelled when one of them has panicked.
+    pub(crate) panicked: CancellationToken,
 }
 
 impl Tasks {
     /// Runs `work` until it is done or the group ends.
     pub fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.tracker.spawn(self.stop.clone().run_until_cancelled_owned(work));
+        let (work, panicked) = (catch_panic(work), self.panicked.clone());
+        self.tracker.spawn(self.stop.clone().run_until_cancelled_owned(async move {
+            if work.await.is_none() {
+                panicked.cancel();
+            }
+        }));
     }
 
     /// A group that ends with this one or earlier.
     pub fn child(&self) -> Self {
-        Self { tracker: self.tracker.clone(), stop: self.stop.child_token() }
+        Self { stop: self.stop.child_token(), ..self.clone() }
+    }
+
+    /// A child whose owner deals with its panics.
+    pub(crate) fn supervised(&self) -> Self {
+        Self { panicked: CancellationToken::new(), ..self.child() }
     }
 
     /// Ends all tasks, and waits for them.

@@ -72,6 +72,9 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
     }
     render_mirror(&chain["one_log"], table);
     render_topics(chain, table);
+    if let Some(why) = chain["one_log"]["switch_fault"].as_str() {
+        table.push(Line::new(format!("  switches fail: {why}"), Colour::Warn));
+    }
     for fault in list(&chain["one_log"]["copy_faults"]) {
         let words =
             format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));

@@ -20,4 +20,5 @@ mod shared_clusters;
 mod switches;
 mod synchronous;
 mod topics;
+mod unstored;
 mod world;

@@ -79,7 +79,7 @@ pub(super) struct NotDone {
     #[schemars(extend("enum" = [
         "bad_body", "no_virtual_cluster", "no_cluster", "no_chain", "several_chains", "not_in_chain",
         "already_active", "no_quorum", "ends_unknown", "not_in_sync", "topics_differ", "outdated", "nothing_preferred",
-        "switching", "not_pinned", "each_slot_alone", "too_many_spans", "no_leader", "no_answer",
+        "switching", "not_pinned", "each_slot_alone", "too_many_spans", "state_not_stored", "no_leader", "no_answer",
     ]))]
     code: &'static str,
     /// What to do about it.

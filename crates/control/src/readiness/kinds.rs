@@ -258,6 +258,18 @@ pub(super) const STATE_COPY: Kind = Kind {
     consequence: "If the state is lost too, that cluster cannot restore it.",
     remedy: "Give Pointsman's user Create, Read and Write on the topics __pointsman-*.",
 };
+pub(super) const SWITCH: Kind = Kind {
+    check: "state",
+    severity: Blocker,
+    consequence: "No standby takes over: clients wait until this is repaired, or their cluster is back.",
+    remedy: "Repair the state file's disk, or etcd. Report a panic or a broken invariant, with the log.",
+};
+pub(super) const PANIC: Kind = Kind {
+    check: "state",
+    severity: Blocker,
+    consequence: "This instance may not notice a lost cluster, or may switch with old end offsets.",
+    remedy: "Restart it, and report the panic in its log.",
+};
 pub(super) const CUT_OFF: Kind = Kind {
     check: "fleet",
     severity: Blocker,

@@ -3,8 +3,8 @@
 use super::{
     copy,
     kinds::{
-        BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE, PENDING,
-        TABLES, UNHEALTHY,
+        BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE, PANIC,
+        PENDING, SWITCH, TABLES, UNHEALTHY,
     },
     schedule::{self, Round},
     store,
@@ -27,6 +27,8 @@ pub(crate) struct Evidence {
     pub(crate) now: Now,
     pub(crate) config: ReadinessConfig,
     pub(crate) has_etcd: bool,
+    /// Whether a task has panicked that nothing restarts.
+    pub(crate) has_panicked: bool,
     pub(crate) etcd: Option<Round>,
     pub(crate) chains: Vec<ChainEvidence>,
 }
@@ -118,6 +120,10 @@ impl Judged<'_> {
             found.extend(schedule::findings(self.all.etcd.as_ref(), "etcd", now, config.interval));
         }
         found.extend(self.status.fleet.iter().flat_map(|fleet| store::of_fleet(fleet, &target.name)));
+        let fault = self.chain.one_log.as_ref().and_then(|logs| logs.switch_fault.as_ref());
+        found.extend(fault.map(|why| SWITCH.found(None, why)));
+        found
+            .extend(self.all.has_panicked.then(|| PANIC.found(None, "a task of this instance has panicked")));
         found.extend((!self.own.is_automatic).then(|| MANUAL.found(None, "automatic failover is off")));
         found.extend(self.standbys().flat_map(|standby| self.of_standby(standby)));
         found.extend(self.status.certificates.iter().filter_map(|of| self.of_certificate(of)));

@@ -54,11 +54,12 @@ impl Reconciler {
         let was_unsettled =
             self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
         let forms = !self.groups_to_form(at, 1).is_empty();
+        let can_store = self.store_fault(&self.chains[at]).is_none();
         let chain = &mut self.chains[at];
         chain.machine.set_forms(forms);
         // Passthrough sees no requests.
         chain.machine.set_settles(chain.passthrough.is_none());
-        chain.note_unready(&self.clusters);
+        chain.note_unready(&self.clusters, can_store);
         let before = (chain.machine.is_forming(), chain.machine.holds_transactions());
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);
@@ -121,6 +122,7 @@ impl Reconciler {
                 self.prepare_drain(at);
                 self.publish(generation);
                 let ticket = self.save();
+                self.chains[at].fence_ticket = Some(ticket.clone());
                 self.await_fence(at, generation, ticket);
             }
             Action::Activate { generation, cluster, epoch_base } => {

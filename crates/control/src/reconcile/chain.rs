@@ -7,7 +7,7 @@ use super::{
 use crate::{
     clock::Clock,
     handle::Order,
-    state::{ChainState, chain_id::ChainId},
+    state::{ChainState, Ticket, chain_id::ChainId},
 };
 use pointsman_core::{
     Now,
@@ -55,6 +55,10 @@ pub(crate) struct Chain {
     pub(super) settled: u64,
     /// The command that caused the present switch.
     pub(crate) order: Option<Order>,
+    /// Why the last switch is being reverted, until the history has that.
+    pub(super) reverted_for: Option<String>,
+    /// The write of the last fence.
+    pub(super) fence_ticket: Option<Ticket>,
     /// The standing of each cluster that the machine knows.
     standings: HashMap<Arc<str>, Standing>,
     /// Newest first.
@@ -120,6 +124,8 @@ impl Chain {
             settling: 0,
             settled: 0,
             order: None,
+            reverted_for: None,
+            fence_ticket: None,
             standings: HashMap::new(),
             switches: state.map(|s| s.switches.iter().rev().cloned().collect()).unwrap_or_default(),
             switches_total: state.map_or(0, |s| s.switches_total),
@@ -212,6 +218,9 @@ impl Chain {
         let by_command = matches!(switch.reason, Reason::Command | Reason::Behind);
         let order = self.order.take().filter(|_| by_command);
         let mut reason = self.explain(switch, clusters);
+        if let Some(why) = self.reverted_for.take().filter(|_| switch.reason == Reason::Behind) {
+            reason = format!("{reason}: {why}");
+        }
         if let Some(why) = order.as_ref().and_then(|order| order.reason.as_ref()) {
             reason = format!("{reason}: {why}");
         }
@@ -327,6 +336,7 @@ impl Chain {
             }
             Reason::Command => "an operator's command".into(),
             Reason::Reconfigured => format!("the chain no longer has {from}"),
+            Reason::Behind if from != to => format!("the switch was cancelled, and {to} serves"),
             Reason::Behind if self.replication == Replication::None => {
                 format!("{to} stays active: it did not report all end offsets")
             }

@@ -99,6 +99,10 @@ pub(crate) struct ChainLogs {
     awaited_at: Option<i64>,
     /// When clusters that are back may be taken in, if that was tried in vain before.
     pub(super) retry_at: Now,
+    /// Why the last move has made no logs.
+    pub(super) fault: Option<String>,
+    /// When a failover may try that again.
+    pub(super) switch_at: Now,
     /// When readers no longer wait for groups to join again.
     joined_by: Option<Now>,
     /// When to check next whether they have.
@@ -169,6 +173,8 @@ impl ChainLogs {
             returned_at: BTreeMap::new(),
             awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
+            fault: None,
+            switch_at: Now::ZERO,
             forming: None,
             preparation: watch::Sender::default(),
             forecast: Forecast::default(),
@@ -352,7 +358,7 @@ impl ChainLogs {
             self.sync.replace(InSync::default());
         }
         (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
-        self.has_switched = true;
+        (self.has_switched, self.fault) = (true, None);
         self.borrowed.expire();
         self.late.check_soon(now);
         self.compared.clear();

@@ -257,6 +257,7 @@ impl Writer {
     /// Writes a copy. Returns the name of another process that has written one lately. Switches wait for this, so a process that is alone
     /// sends nothing but the copy.
     async fn write(&mut self, state: Arc<State>, servers: &[Address]) -> Result<Option<String>, CallError> {
+        state.check().map_err(CallError::Protocol)?;
         let mut partition = match self.partition.take() {
             Some(partition) => partition,
             None => Partition::create(&self.dialer, servers, &self.topic).await?,

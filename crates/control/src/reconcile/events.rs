@@ -50,6 +50,8 @@ pub(crate) enum Event {
     Copier(ChainId, crate::replication::Request),
     /// The logs that come of a switch.
     LogsMade(ChainId, Box<SwitchedLogs>),
+    /// Why the switch of this generation has no logs.
+    LogsFailed(ChainId, u64, String),
     /// The logs of the switch of this generation are stored.
     LogsStored(ChainId, u64),
     /// The prepared logs of a chain are worth storing.

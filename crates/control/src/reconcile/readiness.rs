@@ -73,6 +73,7 @@ impl Reconciler {
             now,
             config: self.config.readiness,
             has_etcd: matches!(self.config.state, StateConfig::Etcd(_)),
+            has_panicked: self.around.tasks.panicked.is_cancelled(),
             etcd: self.checks.etcd.last(),
             chains: self.chains.iter().map(of_chain).collect(),
         }

@@ -164,6 +164,9 @@ impl Reconciler {
             }
             Event::Expected(id, expected) => self.with_chain(&id, |this, at| this.on_expected(at, expected)),
             Event::LogsMade(id, made) => self.with_chain(&id, |this, at| this.on_logs_made(at, *made)),
+            Event::LogsFailed(id, generation, why) => {
+                self.with_chain(&id, |this, at| this.on_logs_failed(at, generation, why));
+            }
             Event::LogsStored(id, generation) => {
                 self.with_chain(&id, |this, at| this.complete_step(at, Step::Store, generation));
             }

@@ -300,6 +300,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
             checkpoints: logs.mirroring.checkpoints(),
             after_switch: logs.mirroring.after_switch(chain.machine.active()),
             copy_faults: logs.copies.faults(),
+            switch_fault: reconciler.switch_fault(chain),
         }),
         groups_seen: chain.handover.groups.len(),
         absent_groups: chain.handover.absent_groups(),

@@ -28,7 +28,7 @@ use std::{
     future::pending,
     num::NonZero,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -183,6 +183,8 @@ pub(super) struct Link {
     /// The writes in flight. Once it is closed, no other begins.
     pub(super) writes: TaskTracker,
     pub(super) progress: watch::Sender<CopyProgress>,
+    /// After a panic: when another copier replaces this one.
+    pub(super) restart_at: OnceLock<Now>,
     /// Until when the bytes so far have used up the rate.
     paced: Mutex<Now>,
 }
@@ -263,6 +265,8 @@ impl Side {
         let why = format!("{} answers {api} with error code {code}{text}", self.cluster.name);
         let remedy = match code {
             10 | 18 => "raise the topic's max.message.bytes and segment.bytes",
+            12 => "raise offset.metadata.max.bytes there",
+            28 => "raise max.message.bytes of __consumer_offsets there",
             29..=31 => "give Pointsman's user that right there",
             32 => "let the topic accept the records' timestamps",
             17 | 40 | 44 => "make that cluster accept the topic and its settings",
@@ -283,6 +287,7 @@ impl Link {
             has_stopped: false.into(),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             failed: Notify::new(),
+            restart_at: OnceLock::new(),
             source,
             target,
             around,

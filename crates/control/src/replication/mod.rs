@@ -9,6 +9,7 @@
 //! | `deletions.rs` | repeats the deletions of clients |
 //! | `lag.rs` | says how far the copy is |
 //! | `ends.rs` | finds out where it has ended |
+//! | `supervisor.rs` | ends all of them if one panics |
 //! | `synchronous/` | serves the answers that wait for the copy |
 //!
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
@@ -23,6 +24,7 @@ mod late;
 mod link;
 mod share;
 pub(crate) mod standby;
+mod supervisor;
 mod survey;
 mod synchronous;
 mod topics;
@@ -62,6 +64,7 @@ impl Copier {
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
+        tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);
         Self(link, staging)
     }
@@ -75,6 +78,7 @@ impl Copier {
     pub(crate) fn serves(&self, pair: &[Side; 2]) -> bool {
         (self.0.around.has_permit)()
             && self.0.has_current_marks()
+            && self.0.restart_at.get().is_none_or(|at| self.0.now() < *at)
             && self
                 .clusters()
                 .into_iter()
@@ -101,7 +105,9 @@ impl Copier {
 
     /// Returns whether all were answered.
     async fn await_writes(&self, patience: Duration) -> bool {
-        let is_answered = timeout(patience, self.0.writes.wait()).await.is_ok();
+        // A panic drops writes without their answers.
+        let is_answered = timeout(patience, self.0.writes.wait()).await.is_ok()
+            && !self.0.around.tasks.panicked.is_cancelled();
         if !is_answered {
             tracing::warn!(
                 cluster = &*self.0.target.cluster.name,

@@ -5,10 +5,10 @@ use pointsman_core::{limits::MAX_GENERATION, log::Clusters};
 use std::sync::Arc;
 
 impl State {
-    /// Checks the state. Every store calls this before it returns a state.
+    /// Checks the state. Every store calls this before it returns a state, and every writer before it writes one.
     ///
     /// # Errors
-    /// A number is too large for any process, or a part is newer than the whole state.
+    /// A number is too large for any process, a part is newer than the whole state, or a log is malformed.
     pub fn check(&self) -> Result<(), String> {
         if self.generation > MAX_GENERATION {
             return Err(format!("generation {} is impossible", self.generation));
@@ -27,11 +27,18 @@ impl State {
                     self.generation
                 )));
             }
+            if let Some(saved) = &chain.one_log {
+                saved.logs.check().map_err(|broken| wrong(broken.to_string()))?;
+            }
             let bases =
                 [chain.failover.epoch_base, chain.switch_point.as_ref().map_or(0, |point| point.epoch_base)];
             if let Some(base) = bases.into_iter().find(|base| *base < 0) {
                 return Err(wrong(format!("leader epoch base {base} is impossible")));
             }
+        }
+        for (name, of) in &self.virtual_clusters {
+            let checked = of.migrated.logs.check().and_then(|()| of.migrated.originals.check());
+            checked.map_err(|broken| format!("virtual cluster {name}: {broken}"))?;
         }
         Ok(())
     }

@@ -9,10 +9,16 @@ use std::{
     },
     time::Duration,
 };
-use tokio::{sync::watch, time::sleep};
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
 
 /// Pause after a failed write.
 const RETRY: Duration = Duration::from_secs(1);
+/// A write that takes longer counts as a fault until it ends.
+const OVERDUE: Duration = Duration::from_secs(5);
 
 /// Stores the newest state. Older ones that are still waiting are skipped.
 #[derive(Debug)]
@@ -20,10 +26,11 @@ pub struct Writer {
     wanted: watch::Sender<(u64, Arc<State>)>,
     stored: watch::Receiver<u64>,
     failures: Arc<AtomicU64>,
+    fault: watch::Receiver<Option<String>>,
 }
 
 /// Waits until a state is stored.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Ticket {
     number: u64,
     stored: watch::Receiver<u64>,
@@ -44,14 +51,15 @@ impl Writer {
         let (wanted, receiver) = watch::channel((0, Arc::default()));
         let (done, stored) = watch::channel(0);
         let failures = Arc::new(AtomicU64::new(0));
+        let (report, fault) = watch::channel(None);
         // Not ended by the token: it ends when the writer is dropped, after it has stored the newest state.
-        let running = run(store.clone(), receiver, done, failures.clone());
+        let running = run(store.clone(), receiver, done, failures.clone(), report);
         tasks.tracker.spawn(async move {
             running.await;
             // Without this, others wait until they notice that this process has ended.
-            drop(tokio::task::spawn_blocking(move || store.close()).await);
+            drop(spawn_blocking(move || store.close()).await);
         });
-        Self { wanted, stored, failures }
+        Self { wanted, stored, failures, fault }
     }
 
     /// Stores a state as soon as possible.
@@ -69,6 +77,11 @@ impl Writer {
         Ticket { number: self.wanted.borrow().0, stored: self.stored.clone() }
     }
 
+    /// Why the state cannot be stored now.
+    pub fn fault(&self) -> Option<String> {
+        self.fault.borrow().clone()
+    }
+
     /// Number of failed writes since the start.
     pub fn failures(&self) -> u64 {
         self.failures.load(Ordering::Relaxed)
@@ -80,36 +93,52 @@ async fn run(
     mut wanted: watch::Receiver<(u64, Arc<State>)>,
     done: watch::Sender<u64>,
     failures: Arc<AtomicU64>,
+    fault: watch::Sender<Option<String>>,
 ) {
-    let mut failing = false;
     while wanted.changed().await.is_ok() {
         loop {
             let (number, state) = wanted.borrow_and_update().clone();
-            let store = store.clone();
-            let result = tokio::task::spawn_blocking(move || store.store(&state)).await;
-            match result {
-                Ok(Ok(())) => {
-                    if std::mem::take(&mut failing) {
-                        tracing::info!("the state can be stored again");
-                    }
-                    done.send_replace(number);
-                    break;
+            let Err(error) = write(store.clone(), state, &fault).await else {
+                if fault.send_replace(None).is_some() {
+                    tracing::info!("the state can be stored again");
                 }
-                Ok(Err(error)) => {
-                    failures.fetch_add(1, Ordering::Relaxed);
-                    if !std::mem::replace(&mut failing, true) {
-                        tracing::error!(
-                            "the state cannot be stored: {error}. Traffic continues, but a restart would use \
-                             an older state"
-                        );
-                    }
-                    if wanted.has_changed().is_err() {
-                        return;
-                    }
-                    sleep(RETRY).await;
-                }
-                Err(_) => return,
+                done.send_replace(number);
+                break;
+            };
+            failures.fetch_add(1, Ordering::Relaxed);
+            report(&fault, &error);
+            if wanted.has_changed().is_err() {
+                return;
             }
+            sleep(RETRY).await;
         }
+    }
+}
+
+/// A state that no start would accept does not replace the former one.
+async fn write(
+    store: Arc<dyn StateStore>,
+    state: Arc<State>,
+    fault: &watch::Sender<Option<String>>,
+) -> Result<(), String> {
+    let mut writing = spawn_blocking(move || {
+        state.check()?;
+        store.store(&state).map_err(|error| error.to_string())
+    });
+    let ended = match timeout(OVERDUE, &mut writing).await {
+        Ok(ended) => ended,
+        Err(_) => {
+            report(fault, &format!("a write has not ended within {OVERDUE:?}"));
+            writing.await
+        }
+    };
+    ended.map_err(|panic| panic.to_string())?
+}
+
+fn report(fault: &watch::Sender<Option<String>>, error: &str) {
+    if fault.send_replace(Some(error.into())).is_none() {
+        tracing::error!(
+            "the state cannot be stored: {error}. Traffic continues, but a restart would use an older state"
+        );
     }
 }

@@ -2,6 +2,8 @@
 
 mod span_limit;
 mod tables;
+mod unsound;
+mod unstored;
 
 use crate::support::{Brokers, Control, TestFence, config, state_file, stored};
 use pointsman_control::{

@@ -76,6 +76,9 @@ pub enum Refusal {
     /// The logs have reached a limit on spans, most of all those of this topic.
     #[error("the logs have too many spans, most of all in topic {0}")]
     TooManySpans(Arc<str>),
+    /// A single instance could not store the switch of a replicated chain.
+    #[error("the state cannot be stored")]
+    StateNotStored,
     /// No leader of the fleet can take the command.
     #[error("no leader of the fleet can take the command")]
     NoLeader,
@@ -99,6 +102,7 @@ impl Refusal {
             Self::NotPinned => "not_pinned",
             Self::EachSlotAlone => "each_slot_alone",
             Self::TooManySpans(_) => "too_many_spans",
+            Self::StateNotStored => "state_not_stored",
             Self::NoLeader => "no_leader",
             Self::NoAnswer => "no_answer",
         }
@@ -122,6 +126,7 @@ impl Refusal {
             Self::NotPinned => "nothing to do: the policy decides already",
             Self::EachSlotAlone => "use `scope: cluster` to switch by command",
             Self::TooManySpans(_) => "wait for the retention of that topic, or delete its oldest records",
+            Self::StateNotStored => "repair the state file's disk, or etcd; the status has the error",
             Self::NoLeader => "see the fleet in the status, and check etcd",
             Self::NoAnswer => "see in the status whether the command was carried out",
         }

@@ -242,7 +242,8 @@ impl PendingSwitch {
     /// Whether the cluster that is left could serve on.
     fn is_planned(&self) -> bool {
         let must = matches!(self.reason, Reason::QuorumLost | Reason::QuorumBack | Reason::Start);
-        !must && !self.forced
+        let is_revert = self.reason == Reason::Behind && self.from != self.wanted;
+        !must && !self.forced && !is_revert
     }
 }
 
@@ -399,6 +400,11 @@ impl Machine {
             (left.forced, left.drained, *deadline) = (true, None, moment.now + FENCE_WAIT);
         }
         Ok(actions)
+    }
+
+    /// Cancels a switch whose cluster is active but has served nobody. Nothing is waited for on the way back.
+    pub fn revert(&mut self, to: Arc<str>, moment: &mut Moment<'_>) -> Vec<Action> {
+        self.leave(Some(to), Reason::Behind, None, moment)
     }
 
     /// Takes a changed configuration of the chain in. An active cluster that is no longer in it is left.

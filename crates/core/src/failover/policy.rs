@@ -4,7 +4,7 @@ use super::{Failback, Machine, Reason, Refusal, Standing};
 use crate::{Now, limits::RETURN_WAIT};
 use std::sync::Arc;
 
-/// What a cluster has not reported since its return.
+/// What a planned move to a cluster lacks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unready {
     /// Some end offsets. An automatic failback waits for `hold` plus [`RETURN_WAIT`].
@@ -13,6 +13,8 @@ pub enum Unready {
     TableEnds,
     /// Its copy has not caught up. An automatic failback waits for that.
     Copy,
+    /// A move there could not be stored, so no planned one begins.
+    State,
 }
 
 impl Machine {
@@ -71,8 +73,11 @@ impl Machine {
         if !is_planned && self.out_of_sync.contains(&to) {
             return Err(Refusal::NotInSync(to));
         }
-        let is_unknown = self.unready(&to) == Some(Unready::TableEnds);
-        if is_planned && is_unknown { Err(Refusal::EndsUnknown(to)) } else { Ok(to) }
+        match self.unready(&to).filter(|_| is_planned) {
+            Some(Unready::TableEnds) => Err(Refusal::EndsUnknown(to)),
+            Some(Unready::State) => Err(Refusal::StateNotStored),
+            Some(Unready::Ends | Unready::Copy) | None => Ok(to),
+        }
     }
 
     /// Sets the topic whose logs have no room for more spans. While there is one, only a failover or a forced switch moves the chain.
@@ -92,7 +97,7 @@ impl Machine {
             let ready = match self.unready(c) {
                 None => seen.since,
                 Some(Unready::Ends) => seen.since + RETURN_WAIT,
-                Some(Unready::TableEnds | Unready::Copy) => return None,
+                Some(Unready::TableEnds | Unready::Copy | Unready::State) => return None,
             };
             Some((ready.max(self.activated) + self.rules.hold, c.clone()))
         });

@@ -20,6 +20,7 @@ struct TopicLogs {
     /// Clients would wait for a search for these too.
     has_void_tail: bool,
     awaits_end: bool,
+    first_malformed: Option<i32>,
 }
 
 impl PartialEq for TopicLogs {
@@ -78,11 +79,21 @@ impl Logs {
         self.0.iter().filter(|(_, of)| of.awaits_end).map(|(topic, of)| (topic, &of.logs))
     }
 
+    /// A partition whose log is not [well-formed](Log::is_well_formed).
+    pub(super) fn first_malformed(&self) -> Option<(&Arc<str>, i32)> {
+        self.0.iter().find_map(|(topic, of)| Some((topic, of.first_malformed?)))
+    }
+
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
         let has_void_tail = logs.iter().flat_map(Log::all_places).any(|of| of.is_void);
         let awaits_end = logs.iter().any(Log::awaits_end);
-        self.0.insert_mut(topic, TopicLogs { logs, text: OnceLock::new(), has_void_tail, awaits_end });
+        let first_malformed =
+            (0..).zip(&*logs).find(|(_, log)| !log.is_well_formed()).map(|(index, _)| index);
+        self.0.insert_mut(
+            topic,
+            TopicLogs { logs, text: OnceLock::new(), has_void_tail, awaits_end, first_malformed },
+        );
     }
 
     /// Takes the logs of a topic with their text from `other`. Returns whether that has any.

@@ -43,6 +43,19 @@ impl Log {
     /// The log with these places; `None`: they are not those of a log.
     pub(super) fn placed(self, mut all: Vec<Places>) -> Option<Self> {
         all.sort_by_key(|of| of.cluster);
+        self.fits(&all).then(|| Self { places: (!all.is_empty()).then(|| all.into()), ..self })
+    }
+
+    /// Whether its text can be read back.
+    pub(super) fn is_well_formed(&self) -> bool {
+        let has_sound_tail = |of: &Places| of.diverged.map_or(!of.is_void, |number| number >= 0);
+        are_ordered(&self.spans)
+            && self.open().end == OPEN
+            && self.fits(self.all_places())
+            && self.all_places().iter().all(has_sound_tail)
+    }
+
+    fn fits(&self, all: &[Places]) -> bool {
         let lie_on = |spans: &[Span], cluster| {
             spans.iter().all(|span| span.cluster == cluster)
                 && spans.windows(2).all(|two| two[0].end <= two[1].real)
@@ -50,8 +63,7 @@ impl Log {
         let is_sound = |of: &Places| {
             of.cluster != self.open().cluster && are_ordered(of.spans()) && lie_on(of.spans(), of.cluster)
         };
-        let are_sound = all.iter().all(is_sound) && all.windows(2).all(|two| two[0].cluster < two[1].cluster);
-        are_sound.then(|| Self { places: (!all.is_empty()).then(|| all.into()), ..self })
+        all.iter().all(is_sound) && all.windows(2).all(|two| two[0].cluster < two[1].cluster)
     }
 
     /// The log with the places of another one, as far as they still fit.

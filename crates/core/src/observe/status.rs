@@ -326,6 +326,9 @@ pub struct OneLogStatus {
     pub unread: Vec<Stranded>,
     /// Live clusters to which the state cannot be copied.
     pub copy_faults: Vec<CopyFault>,
+    /// Why a switch waits or is cancelled: the state cannot be stored, or the last attempt made no sound logs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub switch_fault: Option<String>,
     /// With `replication: asynchronous`: the copy on each standby.
     pub standbys: Vec<StandbyCopy>,
     /// With `replication: synchronous`: whether the loss of the active cluster would lose anything.

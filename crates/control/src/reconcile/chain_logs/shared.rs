@@ -66,6 +66,7 @@ impl ChainLogs {
         self.moving = step.map(|(generation, step)| Move::new(Kind::InPlace, step, generation, now));
         if self.shared.as_ref().is_some_and(|shared| shared.version != version) {
             self.set_version(version);
+            self.fault = None;
         }
         (self.ids, self.clusters) = (saved.ids.clone(), saved.clusters.clone());
         (self.logs, self.topics) = (saved.logs.clone(), saved.topics.clone());

@@ -4,7 +4,7 @@ use super::super::{
     catch_up::CatchUp, chain::Chain, cluster::ClusterMonitor, events::Event, one_log::copies_caught_up,
     reconciler::Reconciler,
 };
-use crate::state::Ticket;
+use crate::{state::Ticket, tasks::catch_panic};
 use pointsman_core::{
     Now,
     failover::{
@@ -155,7 +155,7 @@ impl Reconciler {
                         "connections or the state store did not follow within {FENCE_WAIT:?}; the switch goes on"
                     );
                 }
-                let event = if caught_up.await { Event::Fenced } else { Event::Behind };
+                let event = if catch_panic(caught_up).await == Some(true) { Event::Fenced } else { Event::Behind };
                 events.send(event(id, generation));
             });
             return;

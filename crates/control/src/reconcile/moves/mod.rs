@@ -9,7 +9,9 @@
 //! | store | `store.rs` | `store.rs` |
 //!
 //! The failover machine owns the move of a chain up to its fence, because a loss of quorum can replace it. Then the chain's logs own it.
+//! `faults.rs` has what follows if the last two steps fail.
 
+mod faults;
 mod fence;
 mod form;
 mod hold;
@@ -30,6 +32,7 @@ use pointsman_core::{
 impl Reconciler {
     /// Goes on with the move of a chain when all instances are ready for its next step.
     pub(super) fn advance_chain(&mut self, at: usize) {
+        self.check_store_fault(at);
         self.check_placeholders(at);
         self.check_transactions(at);
         self.await_answers(at);

@@ -30,11 +30,15 @@ impl Reconciler {
             return self.complete_step(at, Step::Store, generation);
         }
         let (ticket, events) = (self.save(), self.events.clone());
+        let must_store = self.must_store(at);
         let Chain { id, one_log, .. } = &self.chains[at];
         let (id, copies) = (id.clone(), one_log.iter().map(ChainLogs::copied).collect());
         self.around.tasks.spawn(async move {
-            let (stored, ()) = tokio::join!(timeout(LOGS_WAIT, ticket.stored()), await_copies(id.name(), copies));
-            if stored.is_err() {
+            let (stored, ()) = tokio::join!(timeout(LOGS_WAIT, ticket.clone().stored()), await_copies(id.name(), copies));
+            if stored.is_err() && must_store {
+                tracing::warn!(virtual_cluster = id.name(), "clients wait until the logs of the switch are stored");
+                ticket.stored().await;
+            } else if stored.is_err() {
                 tracing::error!(
                     virtual_cluster = id.name(),
                     "the logs of the switch could not be stored within {LOGS_WAIT:?}; the switch goes on. If Pointsman crashes before \

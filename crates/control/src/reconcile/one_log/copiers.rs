@@ -146,7 +146,7 @@ impl Reconciler {
             members: chain.handover.members.clone(),
             delivering: logs.copiers.delivering.clone(),
             clock: self.around.clock,
-            tasks: self.around.tasks.child(),
+            tasks: self.around.tasks.supervised(),
         })
     }
 

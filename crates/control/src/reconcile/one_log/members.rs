@@ -30,12 +30,15 @@ enum Change {
 impl Chain {
     /// Tells the machine which clusters were left out and have not reported their end offsets yet. It must know that before each step,
     /// because the step that reports a return can already fail back.
-    pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor]) {
+    pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor], can_store: bool) {
         let is_replicated = self.is_replicated();
         let mut logs = self.one_log.as_mut().filter(|_| !is_replicated);
         let members = clusters.iter().filter(|cluster| self.clusters.contains(&cluster.config.name));
         let unready = members.filter_map(|of| {
             let (logs, name) = (logs.as_mut()?, &of.config.name);
+            if !can_store {
+                return Some((name.clone(), Unready::State));
+            }
             let is_behind =
                 logs.copiers.views.is_some() && !logs.copiers.to(name).is_some_and(Copier::is_ready);
             let why = logs.unready(of).filter(|why| !is_behind || *why == Unready::TableEnds);
@@ -111,7 +114,8 @@ impl Reconciler {
         self.chains[at].one_log.iter_mut().for_each(ChainLogs::note_live);
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
-            self.chains[at].note_unready(&self.clusters);
+            let can_store = self.store_fault(&self.chains[at]).is_none();
+            self.chains[at].note_unready(&self.clusters, can_store);
             self.prepare_failover(at, now);
         }
         self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
@@ -133,7 +137,7 @@ impl Reconciler {
         }
         if !logs.is_on(&active) {
             // The former process ended in the middle of a switch, or the cluster that was active has not answered since.
-            if can_switch(logs, &self.clusters, &active, now) {
+            if now >= logs.switch_at && can_switch(logs, &self.clusters, &active, now) {
                 self.switch_logs(at);
             }
             return;
@@ -177,11 +181,12 @@ impl Reconciler {
                 changes.push(Change::Returned);
             }
         }
+        let is_paused = logs.fault.is_some() && now < logs.retry_at;
         if changes.contains(&Change::Published) {
             self.publish_next();
             self.save();
         }
-        if changes.contains(&Change::Returned) && has_room && !is_parting {
+        if changes.contains(&Change::Returned) && has_room && !is_parting && !is_paused {
             self.move_in_place(at, now);
         }
     }

@@ -51,7 +51,7 @@ impl Reconciler {
                     "a failover is prepared for {topics} idle topics"
                 );
             }
-            if may_store && forecast.is_outdated(&logs, now) {
+            if may_store && logs.check().is_ok() && forecast.is_outdated(&logs, now) {
                 events.send(Event::Expected(id, Arc::new(Expected::new(logs, ends))));
             }
         });

@@ -7,11 +7,14 @@ use super::{
     members::can_switch,
     plan::{Plan, deleted, report_passed_over},
 };
-use crate::reconcile::chain_logs::{ChainLogs, SwitchedLogs};
+use crate::{
+    reconcile::chain_logs::{ChainLogs, SwitchedLogs},
+    tasks::catch_panic,
+};
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     limits::{ENDS_WAIT, FENCE_WAIT, MANY_PARTITIONS},
-    log::{Logs, synchronous::Rule},
+    log::synchronous::Rule,
 };
 use std::time::Duration;
 use tokio::time::timeout;
@@ -20,6 +23,7 @@ use tokio::time::timeout;
 const ENDS_TRUSTED: Duration = Duration::from_secs(5);
 /// Between two polls of the ends, so that a broker does not work on both at once.
 const LIST_AFTER: Duration = Duration::from_millis(500);
+const PANICKED: &str = "the task that makes the logs has panicked";
 
 impl Chain {
     /// Lists the topics of a cluster that has become active. A long list follows when clients have gone on, unless a topic with a log is unknown.
@@ -104,7 +108,7 @@ impl Reconciler {
         let new_ends = new.map(|new| new.poller.asker().present_ends());
         let target = self.clusters.iter().find(|c| *c.config.name == **to && switch.in_sync.is_some());
         let (target, known) = (target.map(|new| new.shared.clone()), logs.topics.clone());
-        let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
+        let (mut before, id) = (logs.logs().clone(), chain.id.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         let Some(logs) = &mut self.chains[at].one_log else { return };
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
@@ -112,7 +116,7 @@ impl Reconciler {
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere);
         let prepared = logs.preparation.borrow().logs.clone();
-        self.around.tasks.spawn(async move {
+        self.spawn_measure(at, generation, async move {
             let mut copied = std::pin::pin!(copied);
             // Late records in flight belong before the final ends.
             let closed = if switch.to == switch.from { None } else { Some(copied.as_mut().await) };
@@ -148,19 +152,38 @@ impl Reconciler {
             switch.take_copied_ends(&before, &copied.known);
             (switch.settled, switch.has_overdue_copies) = (copied.settled, has_overdue_copies);
             report_passed_over(&switch, &before, &mut topics);
-            let logs = tokio::task::spawn_blocking(move || prepared.switched(&before, &switch)).await;
-            let (logs, taken) = logs.unwrap_or_else(|error| {
-                // Clients would wait for ever.
-                tracing::error!(
-                    virtual_cluster = id.name(),
-                    "the logs could not be made: {error}; consumers go on at the offsets of the active cluster"
-                );
-                (Logs::default(), 0)
+            let made = tokio::task::spawn_blocking(move || {
+                let (logs, taken) = prepared.switched(&before, &switch);
+                switch.check(&before, &logs).map(|()| (logs, taken))
             });
+            let (logs, taken) = made.await.map_err(|_| PANICKED)?.map_err(|broken| broken.to_string())?;
             if taken > 0 {
                 tracing::info!(virtual_cluster = id.name(), "the logs of {taken} idle topics were prepared");
             }
-            let made = SwitchedLogs { generation, clusters, logs, topics: topics.into(), returned };
+            Ok(SwitchedLogs { generation, clusters, logs, topics: topics.into(), returned })
+        });
+    }
+
+    /// Reports the outcome of `work`, whatever it is. Logs that must be stored wait until the store has taken their fence, because until then
+    /// the switch can still be cancelled.
+    fn spawn_measure(
+        &self,
+        at: usize,
+        generation: u64,
+        work: impl Future<Output = Result<SwitchedLogs, String>> + Send + 'static,
+    ) {
+        let (chain, events, work) = (&self.chains[at], self.events.clone(), catch_panic(work));
+        let fence =
+            self.must_store(at).then(|| chain.fence_ticket.clone().unwrap_or_else(|| self.writer.ticket()));
+        let id = chain.id.clone();
+        self.around.tasks.spawn(async move {
+            let made = match work.await.unwrap_or_else(|| Err(PANICKED.into())) {
+                Ok(made) => made,
+                Err(why) => return events.send(Event::LogsFailed(id, generation, why)),
+            };
+            if let Some(fence) = fence {
+                fence.stored().await;
+            }
             events.send(Event::LogsMade(id, Box::new(made)));
         });
     }

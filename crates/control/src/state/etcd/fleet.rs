@@ -380,6 +380,7 @@ async fn store(
 }
 
 async fn write(space: &Arc<Space>, proposal: Arc<Proposal>) -> Result<(), String> {
+    proposal.state.check()?;
     let (encoder, copy) = (space.clone(), proposal.clone());
     let chunks = spawn_blocking(move || encoder.encode(&copy.state, copy.is_guarded)).await;
     let chunks = chunks.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
