@@ -191,3 +191,69 @@ fn a_reset_reaches_a_cluster_that_was_down_and_outlasts_a_switch_there() {
     world.until_active(PRIMARY);
     assert_eq!(world.client.committed(GROUP, ORDERS), 0);
 }
+
+#[test]
+fn a_group_with_more_offsets_than_one_commit_takes_is_copied() {
+    // A long name makes each offset large, so that few partitions are enough.
+    let (group, partitions) = ("g".repeat(30_000), || (0..36).map(|index| ("wide", index)));
+    for replication in ["asynchronous", "synchronous"] {
+        let mut world = World::new(2);
+        world.main = world.main.replace("asynchronous", replication);
+        world.direct[PRIMARY].create("wide", 36, &[]);
+        for partition in partitions() {
+            world.direct[PRIMARY].write(partition, "a b");
+            world.direct[PRIMARY].commit(&group, partition, 1);
+        }
+
+        let world = world.start();
+
+        partitions()
+            .for_each(|partition| until_eq(|| world.direct[SECONDARY].committed(&group, partition), &1));
+        if replication == "synchronous" {
+            until_eq(
+                || world.status()["virtual_clusters"][0]["one_log"]["synchronous"]["protected"].take(),
+                &true,
+            );
+            partitions().for_each(|partition| world.direct[PRIMARY].commit(&group, partition, 2));
+            // The end of a transaction waits for all offsets.
+            world.client.begin(ORDERS, "t").with_offset(&group, ORDERS, 0).commit();
+            partitions()
+                .for_each(|partition| until_eq(|| world.direct[SECONDARY].committed(&group, partition), &2));
+        }
+    }
+}
+
+#[test]
+fn commits_age_while_the_standby_refuses_those_of_an_idle_group() {
+    let world = World::copied(2, "a b");
+    let is_old =
+        || progress(&world.instances[0], SECONDARY)["commits_age_seconds"].as_u64().map(|age| age >= 4);
+    until_eq(is_old, &Some(false));
+
+    // This leaves no room for the stamp. A new topic makes the copier list the groups.
+    world.direct[PRIMARY].commit_with(GROUP, ORDERS, 1, &"m".repeat(4_096));
+    world.client.create(TABLE.0, 1, &[]);
+
+    until_eq(is_old, &Some(true));
+    world.until_logged("raise offset.metadata.max.bytes");
+    world.direct[PRIMARY].commit(GROUP, ORDERS, 2);
+    until_copied(&world, GROUP, 2);
+    until_eq(is_old, &Some(false));
+}
+
+#[test]
+fn a_direct_commit_outlasts_a_switch_and_a_direct_record_on_the_old_cluster() {
+    let world = World::new(2);
+    world.direct[PRIMARY].write(ORDERS, &["a"; 100].join(" "));
+    world.direct[PRIMARY].commit(GROUP, ORDERS, 90);
+    let world = world.start();
+    until_copied(&world, GROUP, 90);
+    world.switch(SECONDARY);
+    world.until_reported(PRIMARY, ORDERS, &serde_json::json!({ "state": "following" }));
+
+    world.direct[PRIMARY].write(ORDERS, "direct");
+
+    world.client.write(ORDERS, "b");
+    world.until_reported(PRIMARY, ORDERS, &serde_json::json!({ "state": "stopped" }));
+    assert_eq!(world.client.committed(GROUP, ORDERS), 90);
+}

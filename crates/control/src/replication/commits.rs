@@ -49,6 +49,10 @@ struct Follower {
     /// The groups of the last list that were not copied since.
     listed: Vec<Box<str>>,
     list_at: Now,
+    /// Whether all brokers have answered for that list.
+    is_list_whole: bool,
+    /// The groups whose last turn has not succeeded. The copy ages while there is one.
+    uncopied: BTreeSet<Box<str>>,
     /// How many partitions had a copy at the last list. Further ones need the commits of idle groups too.
     copies: usize,
     /// Whether each group has had its turn once. Until then the copy has no age, and rounds follow without a pause.
@@ -67,6 +71,8 @@ pub(super) async fn run(link: Arc<Link>) {
         target,
         listed: Vec::new(),
         list_at: Now::ZERO,
+        is_list_whole: false,
+        uncopied: BTreeSet::new(),
         copies: 0,
         has_all: false,
         blocked: BTreeMap::new(),
@@ -88,13 +94,18 @@ pub(super) async fn run(link: Arc<Link>) {
 }
 
 impl Follower {
-    /// Returns whether nothing has failed, and no group waits for its first turn.
+    /// Returns whether the last turn of every group has succeeded, and none waits for its first one.
     async fn round(&mut self) -> bool {
-        let mut is_whole = self.list().await;
+        self.list().await;
         let mut groups = BTreeSet::from_iter(self.link.around.groups.alive());
         groups.extend(self.listed.drain(self.listed.len().saturating_sub(IDLE_ROUND)..));
+        groups.extend(self.uncopied.iter().take(IDLE_ROUND).cloned());
+        self.uncopied.extend(groups.iter().cloned());
         for group in groups {
-            let Err(fault) = self.copy(&group).await else { continue };
+            let Err(fault) = self.copy(&group).await else {
+                self.uncopied.remove(&group);
+                continue;
+            };
             let cluster = &*self.link.target.cluster.name;
             match fault {
                 Fault::Transient(why) => {
@@ -104,11 +115,12 @@ impl Follower {
             }
             self.source.nodes.remove(&group);
             self.target.nodes.remove(&group);
-            (is_whole, self.list_at) = (false, self.list_at.min(self.link.now() + 5 * INTERVAL));
+            self.list_at = self.list_at.min(self.link.now() + 5 * INTERVAL);
             if !self.link.is_up() {
                 break;
             }
         }
+        let is_whole = self.is_list_whole && self.uncopied.is_empty();
         self.has_all |= is_whole && self.listed.is_empty() && self.copied_partitions() <= self.copies;
         if is_whole && !self.has_all {
             self.link.commits_due.notify_one();
@@ -124,11 +136,11 @@ impl Follower {
             .count()
     }
 
-    /// Lists all groups if it is time. Returns false if a broker has not answered.
-    async fn list(&mut self) -> bool {
+    /// Lists all groups if it is time.
+    async fn list(&mut self) {
         let copies = self.copied_partitions();
         if !self.listed.is_empty() || (self.link.now() < self.list_at && copies <= self.copies) {
-            return true;
+            return;
         }
         let (mut nodes, mut is_whole) = (BTreeMap::new(), true);
         for node in self.link.source.nodes() {
@@ -146,11 +158,12 @@ impl Follower {
         self.target.nodes.retain(|group, _| nodes.contains_key(group));
         if is_whole {
             self.blocked.retain(|group, _| nodes.contains_key(group));
+            self.uncopied.retain(|group| nodes.contains_key(group));
             self.decided.retain(|group| nodes.contains_key(group));
         }
         (self.source.nodes, self.copies) = (nodes, copies);
         self.list_at = self.link.now() + if is_whole { LIST_INTERVAL } else { INTERVAL };
-        is_whole
+        self.is_list_whole = is_whole;
     }
 
     async fn copy(&mut self, group: &str) -> Result<(), Fault> {
@@ -171,7 +184,8 @@ impl Follower {
         let writing = link.begin_write().await;
         let placeholder = link.around.members.placeholder(&side.cluster.name, group);
         let is_alone = placeholder.is_none();
-        let answer = side.ask(async { Ok(admin.commit_as(placeholder, group, &changed).await) }).await?;
+        let answer =
+            side.ask(async { Ok(admin.commit_in_parts(placeholder, group, &changed).await) }).await?;
         drop(writing);
         if is_alone && matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
             let mut replaced = changed.keys().filter_map(|log| entry(found.get(log)?.clone()));

@@ -91,8 +91,13 @@ impl Log {
             None if self.is_replicated() => self.read_at_least(cluster, entry.offset),
             None => entry.offset,
         };
+        // Once a standby has lost the place of that offset, the number is only a lower bound. It must not outweigh the commit's copy.
+        let is_exact = || {
+            let has_offset = |span: &Span| span.cluster == cluster && span.real <= entry.offset;
+            self.places(cluster).is_none_or(|of| of.spans().iter().chain(self.spans()).any(has_offset))
+        };
         let implied =
-            || Stamp { generation: 0, home: true, at: Position::main(number()), began: 0, moves: None };
+            || Stamp { generation: 0, home: is_exact(), at: Position::main(number()), began: 0, moves: None };
         entry.stamp.or_else(|| first.then(implied))
     }
 

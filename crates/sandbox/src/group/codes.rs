@@ -12,6 +12,7 @@ pub(crate) const INVALID_GROUP_ID: i16 = 24;
 pub(crate) const UNKNOWN_MEMBER_ID: i16 = 25;
 pub(crate) const INVALID_SESSION_TIMEOUT: i16 = 26;
 pub(crate) const REBALANCE_IN_PROGRESS: i16 = 27;
+pub(crate) const INVALID_COMMIT_OFFSET_SIZE: i16 = 28;
 pub(crate) const UNSUPPORTED_VERSION: i16 = 35;
 pub(crate) const INVALID_REQUEST: i16 = 42;
 pub(crate) const NON_EMPTY_GROUP: i16 = 68;

@@ -7,6 +7,9 @@ use super::{
 };
 use std::{collections::BTreeMap, time::Instant};
 
+/// A coordinator writes a commit as one batch, and this is the default of `message.max.bytes`.
+const COMMIT_BYTES: usize = 1_048_588;
+
 impl Groups {
     /// Stores offsets; one code for each, or one for all of them. A group that does not exist is made when the commit comes
     /// from no member; else the answer is `missing`.
@@ -24,6 +27,12 @@ impl Groups {
         let order = self.next_commit();
         self.with(now, &request.group, |group, turn| {
             group.check_commit(turn, request)?;
+            let texts = offsets
+                .iter()
+                .map(|new| request.group.len() + new.topic.len() + new.committed.metadata.len());
+            if texts.sum::<usize>() > COMMIT_BYTES {
+                return Err(codes::INVALID_COMMIT_OFFSET_SIZE);
+            }
             Ok(offsets.into_iter().map(|offset| group.store(offset, order, max_metadata)).collect())
         })
     }

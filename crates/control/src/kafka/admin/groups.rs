@@ -10,6 +10,10 @@ use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
 
 const DESCRIBE_GROUPS: ApiKey = ApiKey(15);
+/// A coordinator writes a commit as one batch, which has at most 1 MiB by default. Half of that leaves room for a lower limit.
+const COMMIT_BYTES: usize = 512 << 10;
+/// What the record of one offset takes at most, apart from its texts.
+const OFFSET_BYTES: usize = 80;
 
 /// The protocol of a consumer group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,6 +162,19 @@ impl Admin<'_> {
         check_complete(ApiKey::OFFSET_COMMIT, commits.keys(), &TOPICS.read(&answer, |_| ()))
     }
 
+    /// The same for any number of offsets. After an error some of them may be committed.
+    pub(crate) async fn commit_in_parts(
+        &mut self,
+        member: Option<Placeholder>,
+        group: &str,
+        commits: &Commits,
+    ) -> Result<(), CallError> {
+        for part in parts(group, commits) {
+            self.commit_as(member.clone(), group, &part).await?;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn delete_commits(&mut self, group: &str, logs: &[Log]) -> Result<(), CallError> {
         let request = TOPICS.request(logs.iter().map(|log| (log, Struct::new())));
         self.call(ApiKey::OFFSET_DELETE, 0..=0, request.with("GroupId", group)).await.map(drop)
@@ -214,14 +231,37 @@ impl crate::kafka::Connection {
         &mut self,
         groups: &[(Arc<str>, Commits)],
     ) -> Result<Vec<Result<(), CallError>>, CallError> {
-        let requests = Vec::from_iter(groups.iter().map(|(group, commits)| (commit(group, commits), 0)));
+        let parts = Vec::from_iter(groups.iter().enumerate().flat_map(|(at, (group, commits))| {
+            parts(group, commits).into_iter().map(move |part| (at, part))
+        }));
+        let requests = Vec::from_iter(parts.iter().map(|(at, part)| (commit(&groups[*at].0, part), 0)));
         let answers = self.call_all(ApiKey::OFFSET_COMMIT, 2..=8, &requests).await?;
-        let each = answers.iter().zip(groups).map(|(answer, (_, commits))| {
-            check_all(ApiKey::OFFSET_COMMIT, answer)?;
-            check_complete(ApiKey::OFFSET_COMMIT, commits.keys(), &TOPICS.read(answer, |_| ()))
-        });
-        Ok(each.collect())
+        let mut results = Vec::from_iter(groups.iter().map(|_| Ok(())));
+        for (answer, (at, part)) in answers.iter().zip(&parts) {
+            let result = check_all(ApiKey::OFFSET_COMMIT, answer).and_then(|()| {
+                check_complete(ApiKey::OFFSET_COMMIT, part.keys(), &TOPICS.read(answer, |_| ()))
+            });
+            if result.is_err() {
+                results[*at] = result;
+            }
+        }
+        Ok(results)
     }
+}
+
+/// Divides the offsets of a group into commits that a coordinator accepts.
+fn parts(group: &str, commits: &Commits) -> Vec<Commits> {
+    let (mut all, mut part, mut bytes) = (Vec::new(), Commits::new(), 0);
+    for (log, commit) in commits {
+        if bytes >= COMMIT_BYTES {
+            all.push(std::mem::take(&mut part));
+            bytes = 0;
+        }
+        bytes += OFFSET_BYTES + group.len() + log.0.len() + commit.metadata.len();
+        part.insert(log.clone(), commit.clone());
+    }
+    all.push(part);
+    all
 }
 
 fn committed(answer: &Struct) -> Commits {
