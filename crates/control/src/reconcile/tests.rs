@@ -1,9 +1,10 @@
 //! Single steps of a reconciler whose loop does not run. No broker is asked, and the clock stands still.
 
-use super::{Surroundings, events::Event, reconciler::Reconciler};
+use super::{Surroundings, events::Event, reconciler::Reconciler, status::Draft};
 use crate::{
     Fence,
     clock::Clock,
+    replication::{Request, Vote},
     state::{Forgotten, State},
     tasks::Tasks,
     watch::metadata::Refreshed,
@@ -17,6 +18,7 @@ use pointsman_core::{
 use pointsman_socket::Dialer;
 use std::{
     future::{Future, pending},
+    net::TcpListener,
     path::Path,
     pin::{Pin, pin},
     sync::Arc,
@@ -139,4 +141,55 @@ async fn only_the_first_metadata_of_a_cluster_starts_a_poll_of_its_end_offsets()
         assert_eq!(next == last, is_first, "the next poll came after {:?}", next - last);
         last = next;
     }
+}
+
+/// A synchronous chain on `a`, and the sockets of its brokers, which answer nothing.
+fn copying() -> (Reconciler, UnboundedReceiver<Event>, [TcpListener; 2]) {
+    let brokers = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let [a, b] = brokers.each_ref().map(|of| format!("[{}]", of.local_addr().expect("an address")));
+    let config = CONFIG.replace("[127.0.0.1:1]", &a).replace("[127.0.0.1:2]", &b);
+    let (mut reconciler, events) =
+        start_with(&config.replace("positions: one_log", "replication: synchronous"), None);
+    report(&mut reconciler, "a", Standing::Quorum);
+    let generation = reconciler.chains[0].machine.since();
+    reconciler.step(0, Input::Fenced { generation });
+    (reconciler, events, brokers)
+}
+
+/// The tasks of the copier after a further round.
+fn copier_tasks(reconciler: &mut Reconciler) -> Tasks {
+    reconciler.check_logs(0, reconciler.around.clock.now());
+    let logs = reconciler.chains[0].one_log.as_ref().expect("one log");
+    logs.copiers.to("b").expect("a copier").tasks().clone()
+}
+
+fn reports_panic(reconciler: &Reconciler) -> bool {
+    format!("{:?}", Draft::new(reconciler).finish().readiness)
+        .contains("a task of this instance has panicked")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copier_that_panics_gives_up_its_standby_and_is_replaced_after_a_pause() {
+    let (mut reconciler, mut events, _brokers) = copying();
+
+    copier_tasks(&mut reconciler).spawn(async { panic!("on purpose") });
+
+    let is_vote = |event| matches!(event, Event::Copier(_, Request::Vote(.., Vote::Behind(_))));
+    let voted = async { while !is_vote(events.recv().await.expect("a sender")) {} };
+    timeout(Duration::from_secs(5), voted).await.expect("answers no longer wait for the standby");
+    assert!(copier_tasks(&mut reconciler).stop.is_cancelled());
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert!(!copier_tasks(&mut reconciler).stop.is_cancelled());
+    assert!(!reports_panic(&reconciler));
+}
+
+#[tokio::test(start_paused = true)]
+async fn readiness_reports_the_panic_of_a_task_that_nothing_restarts() {
+    let (reconciler, _events, _brokers) = copying();
+    let tasks = reconciler.around.tasks.child();
+
+    tasks.spawn(async { panic!("on purpose") });
+
+    timeout(Duration::from_secs(5), tasks.panicked.cancelled()).await.expect("it is noticed");
+    assert!(reports_panic(&reconciler));
 }

@@ -69,6 +69,11 @@ impl Copier {
         Self(link, staging)
     }
 
+    #[cfg(test)]
+    pub(crate) fn tasks(&self) -> &crate::tasks::Tasks {
+        &self.0.around.tasks
+    }
+
     /// The active cluster and the standby.
     pub(crate) fn clusters(&self) -> [&Arc<Cluster>; 2] {
         [&self.0.source.cluster, &self.0.target.cluster]

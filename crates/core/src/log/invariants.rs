@@ -69,3 +69,35 @@ impl ChainSwitch {
         if new.first < end.map_or(old.first, |end| old.number(end)) { Err(Violation::Reused) } else { Ok(()) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::log::{ChainSwitch, ClusterId, Log, Logs};
+
+    fn logs(log: Option<Log>) -> Logs {
+        let mut logs = Logs::default();
+        log.into_iter().for_each(|log| logs.set("orders".into(), [log].into()));
+        logs
+    }
+
+    #[test]
+    fn a_switch_may_neither_lose_a_log_nor_leave_it_behind_nor_reuse_its_offsets() {
+        let log = |text: &str| Some(text.parse::<Log>().expect("a log"));
+        for (end, after, expected) in [
+            (Some(20), log("100:1:0:20;120:1:20:"), None),
+            (None, log("100:1:0:"), None),
+            (None, None, Some("it is missing")),
+            (None, log("100:0:0:"), Some("it is not open on the new cluster")),
+            (None, log("99:1:0:"), Some("it would give offsets a second time")),
+            (Some(20), log("100:1:0:19;119:1:19:"), Some("it would give offsets a second time")),
+        ] {
+            let mut switch = ChainSwitch { to: ClusterId(1), ..ChainSwitch::default() };
+            end.into_iter().for_each(|end| switch.exact.set(&"orders".into(), 0, end));
+
+            let found = switch.check(&logs(log("100:0:0:")), &logs(after.clone()));
+
+            let text = found.err().map(|broken| broken.to_string());
+            assert_eq!(text.as_ref().and_then(|text| text.rsplit(": ").next()), expected, "{after:?}");
+        }
+    }
+}
