@@ -2,6 +2,7 @@
 
 use crate::{
     fault::Injected,
+    log::ReplicaLog,
     server,
     spec::ClusterSpec,
     tls::server_tls,
@@ -292,6 +293,27 @@ impl Cluster {
             let partitions =
                 placed.ok_or_else(|| format!("{replication} replicas need as many live brokers"))?;
             world.add_topic(name, Topic { id: Uuid::from_bytes(id), partitions, configs });
+            Ok(())
+        })
+    }
+
+    /// Fills partition 0 of a new topic with batches that were fetched from another cluster. They keep their offsets, leader epochs,
+    /// producers and transaction markers.
+    ///
+    /// # Errors
+    /// The partition has no leader, or a batch is cut off or out of order.
+    pub fn restore(&self, topic: &str, batches: &[u8]) -> Result<(), String> {
+        let mut log = ReplicaLog::restored(batches).ok_or("a batch is cut off or out of order")?;
+        self.shared.change(|world| {
+            let led = world.edit(|image| {
+                let topic = image.topics.get_mut(topic)?;
+                let partition = topic.partitions.first_mut()?;
+                partition.leader_epoch = partition.leader_epoch.max(log.last_epoch());
+                log.lead(partition.leader_epoch);
+                Some((partition.leader?, topic.id))
+            });
+            let (leader, id) = led.ok_or_else(|| format!("topic {topic} has no leader"))?;
+            *world.log(leader, (id, 0)) = log;
             Ok(())
         })
     }

@@ -65,6 +65,24 @@ impl Batch {
         Ok(Self { bytes, header, base, last, epoch: -1, max_timestamp, marker: None, append_time })
     }
 
+    /// The first of these batches of another log, with its offsets and its epoch. `None`: it is cut off.
+    pub(crate) fn fetched(records: &[u8]) -> Option<Self> {
+        let header = BatchHeader::parse(records)?;
+        let length = usize::try_from(header.batch_length).ok()? + LOG_OVERHEAD;
+        let bytes = Bytes::copy_from_slice(records.get(..length)?);
+        let marker = match *bytes.get(HEADER_LEN..)? {
+            _ if !header.is_control() => None,
+            // The record of `control_batch`, from the last byte of its key on.
+            [.., kind, _, _, _, a, b, c, d, _] => {
+                Some(Marker { commit: kind == 1, coordinator_epoch: i32::from_be_bytes([a, b, c, d]) })
+            }
+            _ => return None,
+        };
+        let (base, last, epoch) = (header.base_offset, header.last_offset(), header.partition_leader_epoch);
+        let max_timestamp = int64(&bytes, MAX_TIMESTAMP_AT);
+        Some(Self { bytes, header, base, last, epoch, max_timestamp, marker, append_time: -1 })
+    }
+
     /// The control batch that ends a producer's transaction.
     pub(crate) fn end(producer: i64, epoch: i16, marker: Marker, now_ms: i64) -> Self {
         let bytes = control_batch(producer, epoch, marker, now_ms);

@@ -43,6 +43,18 @@ pub(crate) struct Appended {
 }
 
 impl ReplicaLog {
+    /// The log that a reader has fetched these batches from. `None`: one is cut off or out of order.
+    pub(crate) fn restored(mut batches: &[u8]) -> Option<Self> {
+        let mut log = Self::default();
+        while !batches.is_empty() {
+            let batch = Batch::fetched(batches).filter(|batch| batch.base >= log.end)?;
+            batches = &batches[batch.bytes.len()..];
+            log.push(batch);
+        }
+        log.high_watermark = log.end;
+        Some(log)
+    }
+
     pub(crate) fn start(&self) -> i64 {
         self.start
     }
