@@ -74,10 +74,14 @@ impl Load {
         if group.has_reached(count) { Ok(group) } else { Err(group.stuck(count)) }
     }
 
-    /// Ends the producer, lets all groups read the rest, and judges.
-    pub(super) async fn finish(mut self) -> Result<String, String> {
+    /// Ends the producer, and returns what was acknowledged.
+    pub(super) async fn stop_producer(&mut self) -> Result<Vec<Entry>, String> {
         self.stop.send_replace(true);
-        let acks = (&mut self.producer).await.map_err(|e| e.to_string())??;
+        (&mut self.producer).await.map_err(|e| e.to_string())?
+    }
+
+    /// Lets all groups read the rest, and judges.
+    pub(super) async fn finish(mut self, acks: &[Entry]) -> Result<String, String> {
         let (count, mut readers) = (acks.len(), JoinSet::new());
         let (following, mut log) = (self.followed(count).await, self.topic.group("last"));
         self.topic.read(&mut log, count).await?;
@@ -87,7 +91,7 @@ impl Load {
         }
         let groups: Result<Vec<Group>, String> =
             readers.join_all().await.into_iter().chain([following]).collect();
-        judge::verdict(&acks, &log, &groups?)
+        judge::verdict(acks, &log, &groups?)
     }
 }
 

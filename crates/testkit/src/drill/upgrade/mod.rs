@@ -2,19 +2,23 @@
 //!
 //! The old binary switches and migrates. The new one takes over, and does both again. After each step groups stop with a commit, and
 //! they continue only at the end. So the new binary has to read every kind of state and commit that the old one has written.
+//! With replication the active cluster is lost before that, so they read the copy that both binaries have made.
 
+mod broker;
 mod judge;
 mod load;
+mod record;
 mod stage;
 
-use crate::build;
+use crate::{build, process};
 use load::Load;
 use stage::{
-    Stage,
-    Step::{self, Migrate, Switch, TakeOver, Usage},
+    Fleet, Stage,
+    Step::{self, Lose, Migrate, Return, Switch, TakeOver, Usage, Verify},
 };
 use std::{
     path::{Path, PathBuf},
+    process::Command,
     time::Duration,
 };
 use tokio::task::block_in_place;
@@ -23,8 +27,12 @@ use tokio::task::block_in_place;
 pub const USAGE: &str = "\
 cargo xtask drill upgrade --from FILE [options]
   --from FILE           the pointsman of an earlier release
-  --setup a,b           default all: chain, mesh, plain, fleet, plain-fleet. The plain ones have no standbys, the others one log
-  --binary FILE         the pointsman to upgrade to, default: cargo build";
+  --setup a,b           default: all that this release has
+                        without standbys: plain, plain-fleet
+                        with one log: chain, mesh, fleet
+                        with replication: copy, synchronous, copy-peers, synchronous-peers
+  --binary FILE         the pointsman to upgrade to, default: cargo build
+  --record DIR          no upgrade: write the cases of stored data that DIR lacks, for the tests of this release";
 
 const LIMIT: Duration = Duration::from_secs(120);
 const PARTITIONS: usize = 2;
@@ -33,38 +41,60 @@ const TOPICS: [&str; 2] = ["orders", "bills"];
 
 const MESH: &str = "positions: one_log, chain: [a1, a2], routes: [{ topics: 'b-*', chain: [b1, b2] }]";
 const PLAIN: &str = "chain: [a1], routes: [{ topics: 'b-*', chain: [b1] }]";
+const COPY: &str = "replication: asynchronous, chain: [a1, a2]";
+const SYNCHRONOUS: &str = "replication: synchronous, chain: [a1, a2]";
 
 /// Each ends with a takeover, which reads what the new binary has stored.
 #[rustfmt::skip]
-const SETUPS: [Setup; 5] = [
-    Setup { name: "chain", instances: 1, keys: "positions: one_log, chain: [a1, a2]", steps: &[
+const SETUPS: [Setup; 9] = [
+    Setup { name: "chain", fleet: Fleet::None, keys: "positions: one_log, chain: [a1, a2]", steps: &[
         Switch("a2"), Switch("a1"), Switch("a2"),
         TakeOver(0), Switch("a1"), Migrate("b1"), Switch("a2"), TakeOver(0),
     ] },
-    Setup { name: "mesh", instances: 1, keys: MESH, steps: &[
+    Setup { name: "mesh", fleet: Fleet::None, keys: MESH, steps: &[
         Switch("a2"), Migrate("b1"), Switch("b2"), Switch("a1"), Migrate("a1"), Switch("a2"), Migrate("b1"),
         TakeOver(0), Switch("b1"), Migrate("a1"), Switch("a1"), TakeOver(0),
     ] },
-    Setup { name: "plain", instances: 1, keys: PLAIN, steps: &[
+    Setup { name: "plain", fleet: Fleet::None, keys: PLAIN, steps: &[
         Migrate("b1"), Migrate("a1"), Migrate("b1"),
         TakeOver(0), Migrate("a1"), Migrate("b1"), TakeOver(0),
     ] },
-    Setup { name: "fleet", instances: 3, keys: MESH, steps: &[
+    Setup { name: "fleet", fleet: Fleet::Fence, keys: MESH, steps: &[
         Switch("a2"), Switch("a1"),
         TakeOver(2), Usage, Switch("a2"), TakeOver(0), Switch("a1"),
         TakeOver(1), Switch("a2"), Migrate("b1"), Switch("b2"), TakeOver(0),
     ] },
-    Setup { name: "plain-fleet", instances: 3, keys: PLAIN, steps: &[
+    Setup { name: "plain-fleet", fleet: Fleet::Fence, keys: PLAIN, steps: &[
         Migrate("b1"),
         TakeOver(2), Migrate("a1"), TakeOver(0), Usage, Migrate("b1"),
         TakeOver(1), Migrate("a1"), TakeOver(0),
+    ] },
+    // The old binary leaves a standby that is behind.
+    Setup { name: "copy", fleet: Fleet::None, keys: COPY, steps: &[
+        Verify, Switch("a2"), Migrate("b1"), Switch("a1"), Lose("a2"),
+        TakeOver(0), Return("a2"), Verify, Switch("a2"), Migrate("a1"), TakeOver(0),
+    ] },
+    // The old binary fails over, and the new one takes the lost cluster back.
+    Setup { name: "synchronous", fleet: Fleet::None, keys: SYNCHRONOUS, steps: &[
+        Verify, Switch("a2"), Verify, Lose("a2"),
+        TakeOver(0), Return("a2"), Verify, Switch("a2"), TakeOver(0),
+    ] },
+    Setup { name: "copy-peers", fleet: Fleet::Peers, keys: COPY, steps: &[
+        Verify, Switch("a2"), Migrate("b1"),
+        TakeOver(2), Usage, Verify, Switch("a1"), TakeOver(0), Verify, Switch("a2"),
+        TakeOver(1), Migrate("a1"), Switch("a1"), TakeOver(0),
+    ] },
+    Setup { name: "synchronous-peers", fleet: Fleet::Peers, keys: SYNCHRONOUS, steps: &[
+        Verify, Switch("a2"),
+        TakeOver(2), Verify, Lose("a2"), TakeOver(0), Return("a2"), Verify, Switch("a2"),
+        TakeOver(1), Verify, Switch("a1"), TakeOver(0),
     ] },
 ];
 
 #[derive(Debug)]
 struct Setup {
     name: &'static str,
-    instances: u8,
+    fleet: Fleet,
     /// Of the virtual cluster.
     keys: &'static str,
     steps: &'static [Step],
@@ -75,53 +105,97 @@ struct Setup {
 pub struct Options {
     from: PathBuf,
     binary: Option<PathBuf>,
+    /// Empty: all that the old binary has.
     setups: Vec<&'static Setup>,
+    record: Option<PathBuf>,
+}
+
+impl Setup {
+    fn is_replicated(&self) -> bool {
+        self.keys.contains("replication:")
+    }
+
+    fn logs(&self) -> PathBuf {
+        Path::new("target/drill").join(format!("upgrade-{}", self.name))
+    }
+
+    fn failure(&self) -> String {
+        format!("{} has failed; its logs are in {}", self.name, self.logs().display())
+    }
 }
 
 impl Options {
     /// Reads the arguments after `drill upgrade`.
     pub fn parse(args: &[String]) -> Result<Self, String> {
-        let (mut from, mut binary, mut setups) = (None, None, Vec::from_iter(&SETUPS));
+        let (mut from, mut binary, mut record, mut setups) = (None, None, None, Vec::new());
         let named =
             |name| SETUPS.iter().find(|of| of.name == name).ok_or(format!("unknown set-up {name}\n{USAGE}"));
         for pair in args.chunks(2) {
             match (pair[0].as_str(), pair.get(1)) {
                 ("--from", Some(value)) => from = Some(build::given(value)),
                 ("--binary", Some(value)) => binary = Some(build::given(value)),
+                ("--record", Some(value)) => record = Some(build::given(value)),
                 ("--setup", Some(value)) => setups = value.split(',').map(named).collect::<Result<_, _>>()?,
                 (name, _) => return Err(format!("{name} is unknown or has no value\n{USAGE}")),
             }
         }
-        Ok(Self { from: from.ok_or(format!("--from is required\n{USAGE}"))?, binary, setups })
+        Ok(Self { from: from.ok_or(format!("--from is required\n{USAGE}"))?, binary, setups, record })
+    }
+
+    fn setups(&self) -> Result<Vec<&'static Setup>, String> {
+        let help = process::run("the old binary", Command::new(&self.from).arg("--help"))?;
+        let replicates = help.contains("\n  replication ");
+        let wanted = if self.setups.is_empty() { Vec::from_iter(&SETUPS) } else { self.setups.clone() };
+        let (possible, others): (Vec<_>, Vec<_>) =
+            wanted.into_iter().partition(|setup| replicates || !setup.is_replicated());
+        for setup in others {
+            let why = format!("{} is not run: the old binary has no replication", setup.name);
+            if !self.setups.is_empty() {
+                return Err(why);
+            }
+            println!("{why}");
+        }
+        Ok(possible)
     }
 }
 
 /// Runs the drill and prints a line for each topic. An error names the set-ups that have failed.
 pub fn run(options: &Options) -> Result<(), String> {
+    if let Some(directory) = &options.record {
+        return record::run(&options.from, directory);
+    }
+    let setups = options.setups()?;
     let new = options.binary.clone().map_or_else(build::debug, Ok)?;
     let mut failures = Vec::new();
-    for setup in &options.setups {
-        let logs = Path::new("target/drill").join(format!("upgrade-{}", setup.name));
+    for setup in setups {
         // Its end stops the clients of a set-up that has failed.
         let runtime = tokio::runtime::Runtime::new().map_err(|e| e.to_string())?;
-        if let Err(why) = runtime.block_on(play(setup, [&options.from, &new], &logs)) {
+        if let Err(why) = runtime.block_on(play(setup, [&options.from, &new])) {
             eprintln!("{}: {why}", setup.name);
-            failures.push(format!("{} has failed; its logs are in {}", setup.name, logs.display()));
+            failures.push(setup.failure());
         }
     }
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
-async fn play(setup: &Setup, [old, new]: [&Path; 2], logs: &Path) -> Result<(), String> {
-    let mut stage = Stage::start(setup, old, logs).await?;
-    let [mut moved, mut staying] = TOPICS.map(|topic| Load::start(stage.client(), topic));
+async fn play(setup: &Setup, [old, new]: [&Path; 2]) -> Result<(), String> {
+    let mut stage = Stage::start(setup, old).await?;
+    let [mut moved, mut staying] = TOPICS.map(|topic| Load::start(stage.client().config(), topic));
     tokio::try_join!(moved.stop_groups(), staying.stop_groups())?;
     for step in setup.steps {
         eprintln!("{}: {step:?}{}", setup.name, block_in_place(|| stage.leader(new)));
         block_in_place(|| stage.take(*step, new))?;
         tokio::try_join!(moved.stop_groups(), staying.stop_groups())?;
     }
-    let verdicts: [_; 2] = tokio::try_join!(moved.finish(), staying.finish())?.into();
+    let acks = tokio::try_join!(moved.stop_producer(), staying.stop_producer())?;
+    if setup.is_replicated() {
+        block_in_place(|| {
+            stage.take(Verify, new)?;
+            let [active, _] = stage.roles()?;
+            stage.take(Lose(active), new)
+        })?;
+    }
+    let verdicts: [_; 2] = tokio::try_join!(moved.finish(&acks.0), staying.finish(&acks.1))?.into();
     for (topic, verdict) in TOPICS.iter().zip(verdicts) {
         println!("{}, {topic}: {verdict}", setup.name);
     }
