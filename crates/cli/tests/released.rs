@@ -1,5 +1,7 @@
 //! What a released version accepted, wrote and offered still works: `released/README.md`.
 
+mod admin;
+mod clients;
 mod meaning;
 mod stage;
 mod stored;
@@ -7,30 +9,14 @@ mod stored;
 use crate::support::Proxy;
 use pointsman_control::{api, state::FileStore, state::StateStore as _};
 use pointsman_core::config::Config;
-use pointsman_testkit::kafka::free_ports;
-use serde_json::Value;
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
+use pointsman_testkit::{
+    kafka::free_ports,
+    released::{self, files},
 };
+use serde_json::Value;
+use std::{fs, path::Path, time::Duration};
 
 const LIMIT: Duration = Duration::from_secs(180);
-
-/// The files of one kind, by name, of every released version.
-fn files(kind: &str) -> Vec<PathBuf> {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    let versions =
-        fs::read_dir(released).expect("released versions").map(|entry| entry.expect("an entry").path());
-    let mut files: Vec<PathBuf> = versions
-        .filter(|version| version.join(kind).is_dir())
-        .flat_map(|version| fs::read_dir(version.join(kind)).expect(kind))
-        .map(|entry| entry.expect("an entry").path())
-        .collect();
-    files.sort();
-    assert!(!files.is_empty(), "no {kind}");
-    files
-}
 
 fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
@@ -46,8 +32,15 @@ fn configurations_are_accepted_with_the_same_meaning() {
         let config = Config::parse(&read(&file), "pointsman.yaml", Path::new("/etc/pointsman"))
             .unwrap_or_else(|e| panic!("{}: {e}", file.display()));
         let found = meaning::of(&config);
-        let name = file.with_extension("txt");
-        let expected = file.with_file_name("../meaning").join(name.file_name().expect("a name"));
+        let release = file.iter().nth_back(2).expect("a release");
+        let expected = released::directory()
+            .join(release)
+            .join("meaning")
+            .join(file.file_name().expect("a name"))
+            .with_extension("txt");
+        if !expected.exists() && std::env::var_os("UPDATE_SNAPSHOTS").is_some() {
+            fs::write(&expected, &found).expect("a writable directory");
+        }
         assert_eq!(found, read(&expected), "{}", file.display());
     }
 }

@@ -44,6 +44,7 @@ pub mod partitions;
 pub mod pointsman;
 #[cfg(feature = "launch")]
 mod proxies;
+pub mod released;
 pub mod rng;
 #[cfg(feature = "launch")]
 pub mod security;

@@ -11,6 +11,11 @@ pub const SKIP_FILE: &str = "POINTSMAN_SKIPPED_TESTS";
 /// Says on the error output, and in the file named by [`SKIP_FILE`], that a test was skipped and why.
 pub fn skipped(test: &str, reason: &str) {
     crate::cache::assert_tools_allowed();
+    report(test, reason);
+}
+
+/// Like [`skipped`], for what needs no tool, so that the quick tier may lack it too.
+pub(crate) fn report(test: &str, reason: &str) {
     let line = format!("SKIPPED {test}: {}\n", reason.lines().next().unwrap_or_default());
     eprint!("{line}");
     if let Some(path) = std::env::var_os(SKIP_FILE)

@@ -2,17 +2,17 @@
 
 use super::{Command, tests::of};
 use clap::CommandFactory;
-use std::{collections::BTreeSet, fs};
+use std::{collections::BTreeSet, fs, path::PathBuf};
 
-/// Each command with its help, in every release. The general help has an empty name.
+/// Each command or action with its help, in every release. The general help has an empty name.
 fn released() -> Vec<(String, String)> {
-    let releases = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released")).expect("releases");
-    let files = releases.flatten().flat_map(|release| fs::read_dir(release.path().join("help"))).flatten();
-    let read = |file: fs::DirEntry| {
-        let name = file.file_name().to_string_lossy().replace(".txt", "").replace("pointsman", "");
-        (name, fs::read_to_string(file.path()).expect("text"))
+    let read = |file: PathBuf| {
+        let name = file.file_stem().expect("a name").to_string_lossy().replace("pointsman", "");
+        let text = fs::read_to_string(file).expect("text");
+        // `reset-offsets` is a command, and `users-add` an action.
+        (if text.contains(&format!("Usage: pointsman {name}")) { name } else { name.replace('-', " ") }, text)
     };
-    let all: Vec<_> = files.flatten().map(read).collect();
+    let all: Vec<_> = pointsman_testkit::released::files("help").into_iter().map(read).collect();
     assert!(all.len() >= 9 + 24, "the help of a release is missing");
     all
 }
@@ -33,16 +33,28 @@ fn every_option_has_its_names_its_value_and_its_default() {
     let mut root = Command::command();
     root.build();
     for (name, text) in released() {
-        let command = if name.is_empty() { &root } else { root.find_subcommand(&name).expect(&name) };
+        let command =
+            name.split_whitespace().fold(&root, |parent, word| parent.find_subcommand(word).expect(&name));
         let actions = command.get_subcommands().filter(|_| !name.is_empty());
         let args: Vec<_> = actions.chain([command]).flat_map(clap::Command::get_arguments).collect();
-        let options = section(&text, "\nOptions:\n").replace("\n       ", " ");
+        // Options can stand under further headings, and their descriptions on further lines.
+        let options = text.split_once("\nOptions:\n").expect(&name).1.replace("\n       ", " ");
         assert!(options.contains("--help"), "{name}");
-        for line in options.lines().map(str::trim) {
+        let is_option = |line: &&str| {
+            line.starts_with("      --") || line.get(4..8) == Some(", --") || line.starts_with("  --")
+        };
+        for line in options.lines().filter(is_option).map(str::trim) {
             let (short, rest) = line.split("  ").next().and_then(|names| names.split_once("--")).expect(line);
             let arg = args.iter().find(|arg| arg.get_long() == rest.split(' ').next()).expect(line);
             let found = (arg.get_short(), arg.get_action().takes_values());
             assert_eq!(found, (short.chars().nth(1), rest.contains(' ')), "{name}: {line}");
+            let line = Vec::from_iter(line.split_whitespace()).join(" ");
+            if let Some((_, rest)) = line.split_once("[env: ") {
+                assert!(
+                    help(&format!("{name} --help")).contains(rest.split(']').next().expect(&line)),
+                    "{name}: {line}"
+                );
+            }
             for default in arg.get_default_values().iter().filter(|_| found.1) {
                 assert!(line.contains(&format!("[default: {}]", default.display())), "{name}: {line}");
             }
@@ -69,6 +81,15 @@ fn lines_of(form: &str) -> Vec<String> {
 #[test]
 fn every_form_of_the_usage_is_accepted() {
     let samples = [
+        ("<--to <CLUSTER>|--automatic>", "--to=CLUSTER|--automatic"),
+        ("<GROUP|--client-id <ID>>", "GROUP|--client-id=ID"),
+        ("<SHELL>", "bash|elvish|fish|powershell|zsh"),
+        ("<PROXY>", "envoy|kroxylicious|conduktor|grepplabs"),
+        ("admins add [OPTIONS]", "admins add --role viewer|operator"),
+        ("<PRIMARY> <SECONDARY>", "kafka-a0:9092 kafka-b0:9092"),
+        ("[COMMAND]", ""),
+        ("<", ""),
+        (">", ""),
         ("...", ""),
         ("[OPTIONS]", ""),
         ("[--token] [", "[--token | "),
@@ -81,11 +102,33 @@ fn every_form_of_the_usage_is_accepted() {
     ];
     for (name, text) in released().iter().filter(|(name, _)| !name.is_empty()) {
         let usage = section(text, "\nUsage: pointsman ").to_owned();
+        // Each of these actions has a help of its own.
+        if usage.contains("<COMMAND>") {
+            continue;
+        }
         let usage = samples.iter().fold(usage, |usage, (word, sample)| usage.replace(word, sample));
-        for line in usage.split(" pointsman ").flat_map(lines_of) {
+        // Only the usage of their command names this option.
+        let file =
+            if name.starts_with("users ") || name.starts_with("admins ") { " --file FILE" } else { "" };
+        for line in usage.split(" pointsman ").flat_map(lines_of).map(|line| line + file) {
             of(&line).unwrap_or_else(|error| panic!("{name}: {line}: {error}"));
         }
     }
+}
+
+#[test]
+fn every_example_is_accepted() {
+    let mut count = 0;
+    for (name, text) in released() {
+        let lines =
+            ["\nExample:\n", "\nExamples:\n"].into_iter().flat_map(|heading| section(&text, heading).lines());
+        for (_, line) in lines.filter_map(|line| line.split_once("pointsman ")) {
+            let words = line.split(['>', ')', '|']).next().expect(line);
+            of(words).unwrap_or_else(|error| panic!("{name}: {line}: {error}"));
+            count += 1;
+        }
+    }
+    assert!(count >= 12, "examples are missing");
 }
 
 /// The tests of the binary show their effects.

@@ -1,8 +1,8 @@
 //! What a configuration means, in lines that do not depend on how the code names things.
 
 use pointsman_core::config::{
-    Bootstrap, Config, Failback, Login, Mode, OnSwitch, ProbeKind, Quorum, SecretSource, StateConfig,
-    duration_text,
+    Bootstrap, Config, Failback, Login, Mode, OnSwitch, ProbeKind, Quorum, Replication, SecretSource,
+    StateConfig, duration_text,
 };
 use std::fmt::Write;
 
@@ -102,6 +102,20 @@ pub(crate) fn of(config: &Config) -> String {
         say("consumer_drain", &duration_text(failover.consumer_drain));
         say("replication", &main.replication.word());
         say("positions", &main.positions.word());
+        if main.replication == Replication::Asynchronous {
+            let (copy, synchronous, readiness) = (&main.copy, &main.copy.synchronous, &config.readiness);
+            say("copy.rate", &copy.rate.map_or("none".into(), |rate| rate.to_string()));
+            say("copy.exclude", &words(&copy.exclude));
+            say("synchronous", &synchronous.is_default);
+            say("synchronous.topics", &words(&synchronous.topics));
+            say("synchronous.timeout", &duration_text(synchronous.timeout));
+            say("synchronous.without_standby", &if synchronous.refuses { "refuse" } else { "continue" });
+            say("synchronous.unclean_failover", &synchronous.unclean_failover);
+            say("readiness", &readiness.enabled);
+            say("readiness.interval", &duration_text(readiness.interval));
+            say("readiness.max_lag", &duration_text(readiness.max_lag));
+            say("readiness.canary", &readiness.canary);
+        }
         if let Mode::Passthrough(rules) = &main.mode {
             say("sni", &rules.sni.is_some());
             say("scope", &format!("{:?}", rules.scope).to_lowercase());

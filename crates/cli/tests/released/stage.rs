@@ -2,22 +2,36 @@
 
 use super::{json, read};
 use crate::support::{BINARY, Proxy, Scratch, raw::Raw};
-use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use base64::{
+    Engine as _,
+    engine::general_purpose::{STANDARD, STANDARD_NO_PAD},
+};
 use bytes::Bytes;
-use pointsman_core::config::{Bootstrap, Config};
+use pointsman_core::config::{Bootstrap, Config, Replication};
 use pointsman_sandbox::{
-    Cluster, ClusterSpec,
+    BrokerState, Cluster, ClusterSpec,
     client::batch::{self, Record, Stamp},
 };
-use pointsman_testkit::{kafka::free_ports, process::wait_for};
+use pointsman_testkit::{etcd::Etcd, kafka::free_ports, process::wait_for};
 use pointsman_wire::Struct;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
 };
-use tokio::task::block_in_place;
+use tokio::{runtime::Handle, task::block_in_place};
+
+/// The group and the partition of `commit_of_billing`.
+pub(super) const GROUP: &str = "billing";
+pub(super) const ORDERS: (&str, i32) = ("orders", 0);
+
+/// Whether the clusters have the copies of the state.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Copies {
+    Kept,
+    Deleted,
+}
 
 pub(super) struct Stage {
     pub(super) case: PathBuf,
@@ -29,19 +43,23 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    /// A cluster that `clusters.json` leaves out is down.
     pub(super) async fn new(case: &Path) -> Self {
+        let kafka = fs::read_to_string(case.join("clusters.json")).map_or(Value::Null, |text| json(&text));
+        Self::with(case, kafka, Copies::Kept).await
+    }
+
+    /// In a case whose name ends with `cluster-lost`, the first cluster is down.
+    pub(super) async fn with(case: &Path, kafka: Value, copies: Copies) -> Self {
         let config = Config::parse(&read(&case.join("pointsman.yaml")), "pointsman.yaml", case)
             .expect("a configuration");
-        let kafka = fs::read_to_string(case.join("clusters.json")).map_or(Value::Null, |text| json(&text));
         let mut clusters = Vec::new();
         for cluster in &config.clusters {
-            let held = &kafka["clusters"][&*cluster.name];
+            let held = &kafka.get("clusters").unwrap_or(&kafka)[&*cluster.name];
             let cluster_id = held["cluster_id"].as_str().map(Into::into);
             let spec = ClusterSpec { cluster_id, min_isr: 1, ..ClusterSpec::new(&cluster.name, 1) };
             let sandbox = Cluster::start(spec).await.expect("a sandbox");
-            block_in_place(|| fill(&sandbox, &cluster.name, held));
-            if held.is_null() && !kafka.is_null() {
+            block_in_place(|| fill(&sandbox, &cluster.name, held, copies));
+            if clusters.is_empty() && case.to_string_lossy().ends_with("cluster-lost") {
                 sandbox.kill(0);
             }
             let Bootstrap::Static(servers) = &cluster.bootstrap else { panic!("expected a list of servers") };
@@ -50,9 +68,30 @@ impl Stage {
         Self { case: case.to_owned(), kafka, config, clusters }
     }
 
-    /// A text with today's addresses of the clusters.
-    pub(super) fn readdressed(&self, text: &str) -> String {
-        replaced(text, &self.addresses())
+    pub(super) fn cluster(&self, name: &str) -> &Cluster {
+        &self.clusters[self.config.clusters.iter().position(|cluster| *cluster.name == *name).expect(name)].1
+    }
+
+    /// The id that a topic had on a cluster.
+    pub(super) fn topic_id(&self, cluster: &str, topic: &str) -> [u8; 16] {
+        id(&self.kafka[cluster]["topics"][topic])
+    }
+
+    pub(super) fn is_replicated(&self) -> bool {
+        self.config.virtual_clusters[0].replication == Replication::Asynchronous
+    }
+
+    /// Starts the clusters that are down.
+    pub(super) fn revive(&self) {
+        for (_, cluster) in
+            self.clusters.iter().filter(|(_, cluster)| cluster.states() == [BrokerState::Down])
+        {
+            Handle::current().block_on(cluster.restart(0)).expect("its port");
+            let is_led =
+                || cluster.states() == [BrokerState::Up] && cluster.leader(ORDERS.0, ORDERS.1).is_some();
+            wait_for(super::LIMIT, || is_led().then_some(()).ok_or_else(|| "no leader".to_owned()))
+                .expect("a start");
+        }
     }
 
     fn addresses(&self) -> Vec<(String, String)> {
@@ -65,14 +104,69 @@ impl Stage {
         let mut all: Vec<_> = changes.iter().map(|&(from, to)| (from.to_owned(), to.to_owned())).collect();
         all.extend(self.addresses());
         all.push((self.config.virtual_clusters[0].listen(), format!("127.0.0.1:{}", ports[0])));
-        all.push(("{ bootstrap_servers".into(), "{ health: { timeout: 20s }, bootstrap_servers".into()));
+        let config = read(&self.case.join("pointsman.yaml"));
+        // A busy machine must cause neither a failover nor a failback. Files are in flow style or in block style.
+        if !config.contains("health:") {
+            all.push(("{ bootstrap_servers".into(), "{ health: { timeout: 20s }, bootstrap_servers".into()));
+            all.push((
+                "    bootstrap_servers".into(),
+                "    health: { timeout: 20s }\n    bootstrap_servers".into(),
+            ));
+            all.push(("    chain:\n".into(), "    failover: { failback: manual }\n    chain:\n".into()));
+        }
         block_in_place(|| {
             Proxy::start_prepared(ports, |admin, directory| {
                 copy(&self.case, directory);
                 all.push((self.config.admin.listen.to_string(), format!("127.0.0.1:{admin}")));
-                replaced(&read(&self.case.join("pointsman.yaml")), &all)
+                replaced(&config, &all)
             })
         })
+    }
+
+    /// Stores the keys that had no lease, and starts one instance on them.
+    pub(super) fn start_fleet(&self, etcd: &Etcd) -> Proxy {
+        for entry in
+            list(&json(&read(&self.case.join("etcd.json")))).iter().filter(|entry| entry["leased"] == false)
+        {
+            let (key, value) = (text(&entry["key"]), text(&entry["value"]));
+            // This key names the fleet's brokers, outside the checksum.
+            let value =
+                if key.ends_with("/state") { replaced(value, &self.addresses()) } else { value.to_owned() };
+            etcd.call("/v3/kv/put", &json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(value) }))
+                .expect("a key");
+        }
+        let config = read(&self.case.join("pointsman.yaml"));
+        let addresses = |key: &str| {
+            let rest = config.split_once(key)?.1.trim_start_matches(|c: char| !c.is_ascii_digit());
+            rest.split(['"', ']', '}', '\n']).next().map(str::trim)
+        };
+        let (endpoint, peer) = (etcd.address(), format!("127.0.0.1:{}", free_ports(1).expect("a port")[0]));
+        let mut changes = vec![(addresses("endpoints:").expect("endpoints"), &*endpoint)];
+        changes.extend(addresses("peer_listen:").map(|was| (was, &*peer)));
+        self.start(&changes)
+    }
+}
+
+/// The text of a case's state: its file, its export, or its chunks in etcd.
+pub(super) fn stored_state(case: &Path) -> String {
+    if let Some(file) = ["state.json", "exported-state.json"].iter().find(|name| case.join(name).exists()) {
+        return read(&case.join(file));
+    }
+    let keys = json(&read(&case.join("etcd.json")));
+    let value = |end: &str| {
+        text(&list(&keys).iter().find(|entry| text(&entry["key"]).ends_with(end)).expect(end)["value"])
+    };
+    list(&json(value("/state"))["chunks"]).iter().map(|chunk| value(text(chunk))).collect()
+}
+
+/// Gives the topics of `clusters.json` the ids that the state has for them.
+pub(super) fn use_stored_topic_ids(kafka: &mut Value, case: &Path) {
+    let state = json(&stored_state(case));
+    for (cluster, ids) in state["state"]["virtual_clusters"]["main"]["topic_ids"].as_object().expect("ids") {
+        for (name, topic) in kafka[cluster]["topics"].as_object_mut().expect("topics") {
+            let id = u128::from_str_radix(text(&ids[name]), 16).expect("an id");
+            topic["id"] = STANDARD.encode(id.to_be_bytes()).into();
+        }
     }
 }
 
@@ -111,13 +205,16 @@ pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-/// The value of each record is `CLUSTER OFFSET`.
-fn fill(sandbox: &Cluster, name: &str, held: &Value) {
+fn fill(sandbox: &Cluster, name: &str, held: &Value, copies: Copies) {
     let mut raw = Raw::new(sandbox.addresses()[0], None);
-    for (topic, of) in held["topics"].as_object().into_iter().flatten() {
-        let id = URL_SAFE_NO_PAD.decode(text(&of["id"])).expect("base64").try_into().expect("16 bytes");
-        let partitions = list(&of["start_and_end"]);
-        sandbox.create_topic_with_id(topic, id, partitions.len(), 1, &[]).expect("a topic");
+    for (topic, content) in held["topics"].as_object().into_iter().flatten() {
+        if content["batches"].is_array() {
+            restore(sandbox, topic, content);
+            continue;
+        }
+        // Where only offsets are known, the value of each record is `CLUSTER OFFSET`.
+        let partitions = list(&content["start_and_end"]);
+        sandbox.create_topic_with_id(topic, id(content), partitions.len(), 1, &[]).expect("a topic");
         for (partition, range) in (0..).zip(partitions) {
             for offset in 0..range[1].as_i64().expect("an end") {
                 append(&mut raw, topic, partition, format!("{name} {offset}"));
@@ -125,10 +222,38 @@ fn fill(sandbox: &Cluster, name: &str, held: &Value) {
         }
     }
     for record in list(&held["last_records"]) {
-        sandbox.create_topic(text(&record["topic"]), 1, 1, &[]).expect("a topic");
-        append(&mut raw, text(&record["topic"]), 0, text(&record["value"]).to_owned());
+        let (topic, value) = (text(&record["topic"]), text(&record["value"]));
+        if copies == Copies::Kept || !value.contains("\"checksum\"") {
+            if sandbox.leader(topic, 0).is_none() {
+                sandbox.create_topic(topic, 1, 1, &[]).expect("a topic");
+            }
+            append(&mut raw, topic, 0, value.to_owned());
+        }
     }
     list(&held["commits"]).iter().for_each(|held| commit(&mut raw, held));
+    if let Some(held) = held["commit_of_billing"].as_object() {
+        let (offset, metadata) = (&held["offset"], &held["metadata"]);
+        commit(
+            &mut raw,
+            &json!({ "group": GROUP, "topic": ORDERS.0, "partition": ORDERS.1, "offset": offset, "metadata": metadata }),
+        );
+    }
+}
+
+/// The files have no settings. The topic `config` was compacted.
+fn restore(sandbox: &Cluster, topic: &str, content: &Value) {
+    let settings = (topic == "config").then_some(("cleanup.policy", "compact"));
+    let partitions = content["partitions"].as_u64().unwrap_or(1).try_into().expect("few");
+    sandbox.create_topic_with_id(topic, id(content), partitions, 1, settings.as_slice()).expect("a topic");
+    let batches =
+        list(&content["batches"]).iter().flat_map(|batch| STANDARD.decode(text(batch)).expect("base64"));
+    sandbox.restore(topic, &Vec::from_iter(batches)).expect("a log");
+}
+
+/// The id of a topic, from either alphabet of base64.
+fn id(topic: &Value) -> [u8; 16] {
+    let digits = text(&topic["id"]).trim_end_matches('=').replace('-', "+").replace('_', "/");
+    STANDARD_NO_PAD.decode(digits).expect("base64").try_into().expect("16 bytes")
 }
 
 fn append(raw: &mut Raw, topic: &str, partition: i32, value: String) {

@@ -1,19 +1,16 @@
 //! Every case of `stored/` opens whole. Commands print what the release printed, and clients get the same offsets and records.
 
 use super::{
+    admin::{assert_same_labels, has_fields, serving_status},
     files, json, lost, read,
-    stage::{Stage, copy, list, printed, text, until_accepted},
+    stage::{Stage, copy, list, printed, stored_state, text, until_accepted},
 };
 use crate::support::{Proxy, Scratch, raw::Raw};
-use base64::{Engine as _, engine::general_purpose::STANDARD};
-use pointsman_control::{
-    prometheus::FAMILIES,
-    state::{FileStore, StateStore as _},
-};
+use pointsman_control::state::{FileStore, StateStore as _};
 use pointsman_sandbox::client::{ClientConfig, Login, batch, connection::Connection};
 use pointsman_testkit::etcd::etcd_or_skip;
 use pointsman_wire::Struct;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -21,22 +18,26 @@ use std::{
 };
 use tokio::task::block_in_place;
 
-const METRICS: &str = include_str!("e3186e68/admin/metrics.tsv");
 /// Words of the transcripts that hold until a stored deadline, in seconds since 1970: a copy that readers get, and a breaker that closes.
 const DEADLINES: [(&str, &str, u64); 2] = [
     ("migration-copy", "changelog", 1_798_461_000),
     ("logins-and-traffic", "refunds   consume", 1_801_010_000),
 ];
 
-fn cases(with: &[&str]) -> Vec<PathBuf> {
+pub(super) fn cases(with: &[&str]) -> Vec<PathBuf> {
     let found: Vec<_> =
         files("stored").into_iter().filter(|case| with.iter().all(|file| case.join(file).exists())).collect();
     assert!(!found.is_empty(), "no case has {with:?}");
     found
 }
 
+/// The cases with this store whose `clusters.json` has only offsets. `clients.rs` plays those with batches.
+fn cases_of_offsets(store: &str) -> impl Iterator<Item = PathBuf> {
+    cases(&[store, "clusters.json"]).into_iter().filter(|case| !case.join("clients.json").exists())
+}
+
 /// Each command of `expected.txt`, with the lines of its output that depend on stored data alone.
-fn transcript(case: &Path) -> Vec<(String, Vec<String>)> {
+pub(super) fn transcript(case: &Path) -> Vec<(String, Vec<String>)> {
     let has_expired = |line: &str| {
         let is_over = |end| SystemTime::now() > UNIX_EPOCH + Duration::from_secs(end);
         DEADLINES
@@ -63,7 +64,7 @@ fn plain(line: &str) -> String {
 }
 
 /// More lines may be printed.
-fn assert_prints(
+pub(super) fn assert_prints(
     proxy: &Proxy,
     case: &Path,
     commands: impl IntoIterator<Item = (String, Vec<String>)>,
@@ -145,45 +146,18 @@ fn assert_serves(proxy: &Proxy, stage: &Stage, changed: Option<(&str, &str)>) {
         let mut raw = Raw::new(proxy.bootstrap().parse().expect("an address"), None);
         assert_same_commits(&mut raw, stage);
         assert_same_records(&mut raw, stage);
-        assert_same_labels(&proxy.get("/metrics").expect("metrics"));
     });
-}
-
-/// Only a mesh has the label `chain`. A table belongs to a cluster or to a virtual cluster.
-fn assert_same_labels(page: &str) {
-    for (name, labels) in METRICS.lines().filter_map(|line| line.split_once('\t')) {
-        let samples: String =
-            page.lines().filter(|line| line.split(['{', ' ']).next() == Some(name)).collect();
-        let has =
-            |label: &str| ['{', ','].iter().any(|before| samples.contains(&format!("{before}{label}=")));
-        for label in labels.split_terminator(',').filter(|label| *label != "chain" || page.contains("chain="))
-        {
-            assert!(samples.is_empty() || has(label), "no {label} in {samples}");
-        }
-    }
-}
-
-#[test]
-fn every_metric_keeps_its_name() {
-    for name in METRICS.lines().filter_map(|line| line.split('\t').next()) {
-        let is_of = |family: &str| {
-            name.strip_prefix(family).is_some_and(|end| ["", "_bucket", "_count", "_sum"].contains(&end))
-        };
-        assert!(FAMILIES.iter().any(|family| is_of(family.name)), "{name}");
-    }
+    assert_same_labels(proxy, &files("admin"), &[]);
 }
 
 #[test]
 fn the_state_of_every_case_is_imported_and_written_whole() {
     for case in files("stored") {
-        let file = ["state.json", "exported-state.json"]
-            .map(|name| case.join(name))
-            .into_iter()
-            .find(|file| file.exists());
-        let (text, scratch) = (read(&file.expect("a state")), Scratch::new());
+        let (text, scratch) = (stored_state(&case), Scratch::new());
         copy(&case, &scratch.0);
         let config = read(&case.join("pointsman.yaml"));
         let clusters = &config[config.find("\nclusters:").expect("clusters")..];
+        let clusters = clusters.split_once("\nstate:").map_or(clusters, |(before, _)| before);
         fs::write(scratch.0.join("pointsman.yaml"), format!("state: {{ file: new.json }}{clusters}"))
             .expect("a file");
         fs::write(scratch.0.join("old.json"), &text).expect("a file");
@@ -193,14 +167,25 @@ fn the_state_of_every_case_is_imported_and_written_whole() {
         let state =
             FileStore::shared(scratch.0.join("new.json")).load().expect("a valid file").expect(&output);
         let mut lacking = Vec::new();
-        lost(&json(&text)["state"], &serde_json::to_value(&state).expect("JSON"), "", &mut lacking);
+        // An amendment has all but the tables that it takes from its base.
+        let last = serde_json::Deserializer::from_str(&text)
+            .into_iter::<Value>()
+            .last()
+            .expect("a state")
+            .expect("JSON");
+        lost(
+            &last.get("amendment").unwrap_or(&last)["state"],
+            &serde_json::to_value(&state).expect("JSON"),
+            "",
+            &mut lacking,
+        );
         assert!(lacking.is_empty(), "{}: {lacking:#?}", case.display());
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_file_gives_the_same_offsets_positions_and_records() {
-    for case in cases(&["state.json", "clusters.json"]) {
+    for case in cases_of_offsets("state.json") {
         let stage = Stage::new(&case).await;
         assert_serves(&stage.start(&[]), &stage, None);
     }
@@ -228,7 +213,7 @@ async fn a_stored_copy_is_retired_with_the_same_offsets() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_copies_on_the_clusters_replace_a_lost_state_file() {
-    for case in cases(&["state.json", "clusters.json"]) {
+    for case in cases_of_offsets("state.json") {
         if read(&case.join("pointsman.yaml")).contains("one_log") {
             let stage = Stage::new(&case).await;
             // A cluster that is down may have a newer copy, so the open span ends and offsets jump.
@@ -244,42 +229,23 @@ async fn the_copies_on_the_clusters_replace_a_lost_state_file() {
 #[ignore = "needs etcd"]
 async fn a_fleet_starts_on_its_stored_keys() {
     let Some(etcd) = block_in_place(|| etcd_or_skip("a_fleet_starts_on_its_stored_keys")) else { return };
-    for case in cases(&["etcd.json"]) {
+    for case in cases_of_offsets("etcd.json") {
         let stage = Stage::new(&case).await;
-        for entry in
-            list(&json(&read(&case.join("etcd.json")))).iter().filter(|entry| entry["leased"] == false)
-        {
-            let (key, value) = (text(&entry["key"]), text(&entry["value"]));
-            // This key names the fleet's brokers, outside the checksum.
-            let value = if key.ends_with("/state") { stage.readdressed(value) } else { value.to_owned() };
-            etcd.call("/v3/kv/put", &json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(value) }))
-                .expect("a key");
-        }
 
-        let proxy = stage.start(&[("127.0.0.1:26800, 127.0.0.1:26801, 127.0.0.1:26802", &etcd.address())]);
+        let proxy = stage.start_fleet(&etcd);
 
         assert_serves(&proxy, &stage, None);
         let stored = json(&read(&case.join("exported-state.json")));
-        let status = proxy.status();
+        let status = serving_status(&proxy);
         let now = &status["virtual_clusters"][0];
         let before = &stored["state"]["virtual_clusters"][text(&now["name"])];
         assert_eq!(
             [&now["active"], &now["switches_total"]],
             [&before["failover"]["active"], &before["switches_total"]]
         );
-        assert_same_fields(
-            &json(include_str!("e3186e68/admin/status-fleet.json"))["fleet"],
-            &status["fleet"],
-        );
+        has_fields(&json(include_str!("e3186e68/admin/status-fleet.json"))["fleet"], &status["fleet"])
+            .expect("the same fields");
     }
-}
-
-/// Compares the names of fields, and the first elements of lists.
-fn assert_same_fields(before: &Value, now: &Value) {
-    for (key, value) in before.as_object().into_iter().flatten().filter(|_| !now.is_null()) {
-        assert_same_fields(value, now.get(key).unwrap_or_else(|| panic!("no {key} in {now}")));
-    }
-    list(before).iter().zip(list(now)).take(1).for_each(|(before, now)| assert_same_fields(before, now));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -317,7 +283,8 @@ async fn assert_logs_in(proxy: &Proxy, file: &str, user: &str, password: &str) {
     if file == "admin.users" {
         let words = format!("status --json --user {user} --admin 127.0.0.1:{}", proxy.admin);
         let status = json(&printed(&proxy.scratch, &words, &[("POINTSMAN_PASSWORD", password)]));
-        return assert_same_fields(&json(include_str!("e3186e68/admin/status.json")), &status);
+        return has_fields(&json(include_str!("e3186e68/admin/status.json")), &status)
+            .expect("the same fields");
     }
     for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
         let login = Login { mechanism, user: user.into(), password: password.into() };

@@ -16,7 +16,7 @@ use std::{cell::RefCell, fmt::Debug, net::SocketAddr};
 /// An API's key and version.
 type Api = (i16, i16);
 /// A topic and an index.
-pub(super) type Partition<'a> = (&'a str, i32);
+pub(crate) type Partition<'a> = (&'a str, i32);
 
 const PRODUCE: Api = (0, 9);
 const FIND_COORDINATOR: Api = (10, 2);
@@ -41,7 +41,7 @@ const DESCRIBE_CONFIGS: Api = (32, 2);
 const CREATE_PARTITIONS: Api = (37, 1);
 pub(super) const ALTER_CONFIGS: Api = (44, 1);
 
-pub(super) struct Client(RefCell<Raw>);
+pub(crate) struct Client(RefCell<Raw>);
 
 /// An open transaction, with a producer epoch of its own.
 pub(super) struct Transaction<'a> {
@@ -50,7 +50,7 @@ pub(super) struct Transaction<'a> {
 }
 
 impl Client {
-    pub(super) fn new(address: SocketAddr) -> Self {
+    pub(crate) fn new(address: SocketAddr) -> Self {
         Self(Raw::new(address, None).into())
     }
 
@@ -60,7 +60,7 @@ impl Client {
     }
 
     /// Writes one [`batch`], and returns its offset.
-    pub(super) fn write(&self, to: Partition<'_>, words: &str) -> i64 {
+    pub(crate) fn write(&self, to: Partition<'_>, words: &str) -> i64 {
         self.produce(to, batch(words, Stamp::NONE), None)
     }
 
@@ -88,7 +88,7 @@ impl Client {
     }
 
     /// What a new `read_committed` consumer gets. It has to reach the high watermark.
-    pub(super) fn records(&self, of: Partition<'_>) -> Vec<StoredRecord> {
+    pub(crate) fn records(&self, of: Partition<'_>) -> Vec<StoredRecord> {
         until(|| {
             let (mut next, end, mut all) = (self.offset(of, -2)?, self.offset(of, -1)?, Vec::new());
             while next < end {
@@ -141,7 +141,7 @@ impl Client {
         Ok(first(&self.try_call(LIST_OFFSETS, &request)?, ["Topics", "Partitions"]).int("Offset"))
     }
 
-    pub(super) fn topic_id(&self, topic: &str) -> [u8; 16] {
+    pub(crate) fn topic_id(&self, topic: &str) -> [u8; 16] {
         let answer = self.call(METADATA, &Struct::new().with("Topics", vec![named(topic)]));
         answer.structs("Topics").next().expect("the topic").uuid("TopicId")
     }
@@ -200,11 +200,11 @@ impl Client {
         self.call(OFFSET_COMMIT, &request.with("Topics", topics(of, "CommittedOffset", offset)));
     }
 
-    pub(super) fn committed(&self, group: &str, of: Partition<'_>) -> i64 {
+    pub(crate) fn committed(&self, group: &str, of: Partition<'_>) -> i64 {
         self.commit_of(group, of).int("CommittedOffset")
     }
 
-    pub(super) fn metadata(&self, group: &str, of: Partition<'_>) -> String {
+    pub(crate) fn metadata(&self, group: &str, of: Partition<'_>) -> String {
         self.commit_of(group, of).str("Metadata").to_owned()
     }
 

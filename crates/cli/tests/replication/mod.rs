@@ -1,7 +1,7 @@
 //! `replication: asynchronous` on clusters of the sandbox. `world.rs` starts them, and `client.rs` reads and writes.
 
 mod amendments;
-mod client;
+pub(crate) mod client;
 mod combinations;
 mod commits;
 mod coordinators;
