@@ -8,7 +8,7 @@ use super::{
 use crate::support::{Proxy, Scratch, raw::Raw};
 use pointsman_control::state::{FileStore, StateStore as _};
 use pointsman_sandbox::client::{ClientConfig, Login, batch, connection::Connection};
-use pointsman_testkit::etcd::etcd_or_skip;
+use pointsman_testkit::{etcd::etcd_or_skip, process::wait_for};
 use pointsman_wire::Struct;
 use serde_json::Value;
 use std::{
@@ -120,9 +120,16 @@ fn assert_same_records(raw: &mut Raw, stage: &Stage) {
             let partition = Struct::new().with("FetchOffset", seen).with("PartitionMaxBytes", 1 << 16);
             let topic = Struct::new().with("Topic", topic).with("Partitions", vec![partition]);
             let request = Struct::new().with("ReplicaId", -1).with("Topics", vec![topic]);
-            let answer = until_accepted(raw, (1, 11), &request, ["Responses", "Partitions"]);
-            let records =
-                batch::decode(answer.bytes("Records").expect("records"), seen).expect("batches").records;
+            // Just after a start the answer can be empty, and a consumer fetches again.
+            let records = wait_for(super::LIMIT, || {
+                let answer = until_accepted(raw, (1, 11), &request, ["Responses", "Partitions"]);
+                answer
+                    .bytes("Records")
+                    .filter(|bytes| !bytes.is_empty())
+                    .cloned()
+                    .ok_or(format!("{answer:?}"))
+            });
+            let records = batch::decode(&records.expect("records"), seen).expect("batches").records;
             let first = records.first().map(|stored| (stored.offset, stored.record.value.clone()));
             assert_eq!(
                 first,
