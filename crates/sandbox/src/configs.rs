@@ -78,6 +78,17 @@ pub(crate) const BROKER: [Setting; 13] = [
     ("num.partitions", "1", Kind::Int),
 ];
 
+/// Settings of topics, each with the setting of brokers that gives its default.
+pub(crate) const SYNONYMS: [(&str, &str); 7] = [
+    ("cleanup.policy", "log.cleanup.policy"),
+    ("max.message.bytes", "message.max.bytes"),
+    ("message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"),
+    ("message.timestamp.type", "log.message.timestamp.type"),
+    ("retention.bytes", "log.retention.bytes"),
+    ("retention.ms", "log.retention.ms"),
+    ("segment.bytes", "log.segment.bytes"),
+];
+
 /// Why a setting is refused.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum SettingError {
@@ -114,7 +125,7 @@ fn check(key: &str, value: &str, kind: Kind) -> Result<(), SettingError> {
     };
     let number = |least: i64| value.parse::<i64>().is_ok_and(|n| n < least);
     let least = match key {
-        "retention.bytes" | "retention.ms" => -1,
+        "retention.bytes" | "retention.ms" | "log.retention.bytes" | "log.retention.ms" => -1,
         "min.insync.replicas" => 1,
         _ if matches!(kind, Kind::Int | Kind::Long) && !key.starts_with("compression.") => 0,
         _ => i64::MIN,

@@ -39,6 +39,7 @@ pub(crate) const FENCED_LEADER_EPOCH: i16 = 74;
 pub(crate) const UNKNOWN_LEADER_EPOCH: i16 = 75;
 pub(crate) const PREFERRED_LEADER_NOT_AVAILABLE: i16 = 80;
 pub(crate) const ELECTION_NOT_NEEDED: i16 = 84;
+pub(crate) const INVALID_TIMESTAMP: i16 = 32;
 pub(crate) const INVALID_RECORD: i16 = 87;
 pub(crate) const PRODUCER_FENCED: i16 = 90;
 pub(crate) const UNKNOWN_TOPIC_ID: i16 = 100;

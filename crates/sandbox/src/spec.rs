@@ -36,6 +36,8 @@ pub struct ClusterSpec {
     pub initial_rebalance_delay: Duration,
     /// A partition that never held a record accepts only sequence 0, as from Kafka 4.5 on (KAFKA-15591).
     pub strict_first_sequence: bool,
+    /// Brokers refuse timestamps that are too far ahead, and plain uncompressed records without a key in compacted topics.
+    pub validates_records: bool,
 }
 
 impl ClusterSpec {
@@ -59,6 +61,7 @@ impl ClusterSpec {
             partition_bytes: 64 << 20,
             initial_rebalance_delay: Duration::ZERO,
             strict_first_sequence: false,
+            validates_records: false,
         }
     }
 

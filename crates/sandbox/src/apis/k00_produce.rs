@@ -4,9 +4,10 @@
 use super::{Answer, Call, array, current_leader, node_endpoints, topic_name};
 use crate::{
     errors::{
-        INVALID_REQUIRED_ACKS, NONE, NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-        NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER, REQUEST_TIMED_OUT,
-        TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION,
+        INVALID_RECORD, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, NONE, NOT_ENOUGH_REPLICAS,
+        NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER,
+        REQUEST_TIMED_OUT, TRANSACTIONAL_ID_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID,
+        UNKNOWN_TOPIC_OR_PARTITION,
     },
     log::{Appended, Batch, TimestampType},
     world::{Joins, LogKey, World, now_ms},
@@ -17,6 +18,8 @@ use std::sync::Arc;
 
 /// `message.max.bytes`, with the overhead of a batch.
 const MAX_MESSAGE_BYTES: usize = 1_048_588;
+/// `message.timestamp.after.max.ms`.
+const MAX_AHEAD_MS: i64 = 3_600_000;
 const ALL: i16 = -1;
 /// From this version on clients know TRANSACTION_ABORTABLE.
 const KNOWS_ABORTABLE: i16 = 11;
@@ -92,13 +95,25 @@ fn append(
     }
     let led = world.led(call.broker, topic, index, -1)?;
     let settings = &world.brokers[call.broker].view.topics[topic];
-    let max = settings.config("max.message.bytes", MAX_MESSAGE_BYTES);
+    let setting =
+        |key: &str| settings.configs.get(key).or(world.brokers[call.broker].view.topic_default(key));
+    let max = setting("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(MAX_MESSAGE_BYTES);
     let min_isr = world.min_isr(settings, &led.partition);
-    let timestamps = match settings.configs.get("message.timestamp.type").map(String::as_str) {
+    let timestamps = match setting("message.timestamp.type").map(String::as_str) {
         Some("LogAppendTime") => TimestampType::Append(now_ms()),
         _ => TimestampType::Create,
     };
     let batch = Batch::produced(records, max, timestamps)?;
+    if world.spec.validates_records {
+        let ahead = setting("message.timestamp.after.max.ms").and_then(|ms| ms.parse().ok());
+        if batch.max_timestamp.saturating_sub(now_ms()) > ahead.unwrap_or(MAX_AHEAD_MS) {
+            return Err(INVALID_TIMESTAMP);
+        } else if setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+            && batch.lacks_key()
+        {
+            return Err(INVALID_RECORD);
+        }
+    }
     if acks == ALL && (led.partition.isr.len() < min_isr || world.refused_topic.as_deref() == Some(topic)) {
         return Err(NOT_ENOUGH_REPLICAS);
     }

@@ -52,7 +52,14 @@ fn describe(call: &Call<'_>, world: &World, resource: &Struct) -> Result<Vec<Str
             let topic = topic.ok_or_else(unknown)?;
             let server =
                 BTreeMap::from([("min.insync.replicas".to_owned(), world.default_min_isr().to_string())]);
-            let layers: Layers<'_> = vec![(&topic.configs, DYNAMIC_TOPIC), (&server, STATIC_BROKER)];
+            let defaults = BTreeMap::from_iter(configs::SYNONYMS.iter().filter_map(|(key, _)| {
+                Some(((*key).to_owned(), world.brokers[call.broker].view.topic_default(key)?.clone()))
+            }));
+            let layers: Layers<'_> = vec![
+                (&topic.configs, DYNAMIC_TOPIC),
+                (&defaults, DYNAMIC_DEFAULT_BROKER),
+                (&server, STATIC_BROKER),
+            ];
             Ok(configs::TOPIC.iter().filter(wanted).map(|s| entry(call, *s, &layers)).collect())
         }
         BROKER => {
@@ -98,6 +105,10 @@ fn entry(call: &Call<'_>, setting: Setting, layers: &Layers<'_>) -> Struct {
         layers.iter().filter_map(|(set, source)| Some((set.get(name)?.as_str(), *source))).collect();
     values.push((default, DEFAULT));
     let (value, source) = values[0];
+    // Kafka has these defaults in hours, and does not list them.
+    if matches!(name, "retention.ms" | "segment.ms") {
+        values.pop();
+    }
     let synonym = |(value, source): &(&str, i8)| {
         Struct::new().with("Name", name).with("Value", *value).with("Source", *source)
     };

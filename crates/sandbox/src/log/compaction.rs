@@ -36,6 +36,13 @@ impl ReplicaLog {
     }
 }
 
+impl Batch {
+    /// Whether it is opened, and has a record without a key.
+    pub(crate) fn lacks_key(&self) -> bool {
+        records(self).is_some_and(|records| records.iter().any(|record| record.key.is_none()))
+    }
+}
+
 /// `None`: the batch is not opened.
 fn records(batch: &Batch) -> Option<Vec<Record>> {
     if batch.header.attributes & (CODEC | TRANSACTIONAL) != 0 {

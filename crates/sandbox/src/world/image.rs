@@ -61,6 +61,12 @@ impl Image {
         self.topics.get(topic)?.partitions.get(usize::try_from(index).ok()?)
     }
 
+    /// The cluster-wide default of a setting of topics, if one was set.
+    pub(crate) fn topic_default(&self, key: &str) -> Option<&String> {
+        let (_, synonym) = crate::configs::SYNONYMS.iter().find(|(name, _)| *name == key)?;
+        self.broker_configs.get(&None)?.get(*synonym)
+    }
+
     pub(crate) fn name_of(&self, id: Uuid) -> Option<&Arc<str>> {
         self.topics.iter().find(|(_, topic)| topic.id == id).map(|(name, _)| name)
     }
