@@ -240,6 +240,31 @@ impl Client {
         self.call(ALTER_CONFIGS, &resource(topic, "Configs", configs(&[(name, value)]).into()));
     }
 
+    pub(super) fn unset(&self, topic: &str, name: &str) {
+        let removal = named(name).with("ConfigOperation", 1).with("Value", Value::Null);
+        self.call(ALTER_CONFIGS, &resource(topic, "Configs", vec![removal].into()));
+    }
+
+    /// Changes a setting of all brokers.
+    pub(super) fn set_default(&self, name: &str, value: &str) {
+        let brokers = Struct::new().with("ResourceType", 4).with("ResourceName", "");
+        self.call(
+            ALTER_CONFIGS,
+            &Struct::new().with("Resources", vec![brokers.with("Configs", configs(&[(name, value)]))]),
+        );
+    }
+
+    /// The settings that a topic has itself, as sorted words `name=value`.
+    pub(super) fn overrides(&self, topic: &str) -> String {
+        let answer = self.call(DESCRIBE_CONFIGS, &resource(topic, "ConfigurationKeys", Value::Null));
+        let all = answer.structs("Results").flat_map(|topic| topic.structs("Configs"));
+        let own = all.filter(|setting| setting.int("ConfigSource") == 1);
+        let mut words =
+            Vec::from_iter(own.map(|setting| format!("{}={}", setting.str("Name"), setting.str("Value"))));
+        words.sort();
+        words.join(" ")
+    }
+
     pub(super) fn setting(&self, topic: &str, name: &str) -> String {
         let answer = self
             .call(DESCRIBE_CONFIGS, &resource(topic, "ConfigurationKeys", vec![Value::from(name)].into()));

@@ -16,6 +16,7 @@ mod readiness;
 mod records;
 mod routes;
 mod scattered;
+mod settings;
 mod shared_clusters;
 mod switches;
 mod synchronous;

@@ -1,7 +1,8 @@
 //! Topics, partitions, settings and deletions.
 
-use super::{client::*, world::*};
+use super::{client::*, readiness::alter, world::*};
 use pointsman_sandbox::{Action, Injected};
+use pointsman_wire::ApiKey;
 use serde_json::json;
 use std::sync::{
     Arc,
@@ -78,12 +79,17 @@ fn only_differences_of_settings_are_written() {
 }
 
 #[test]
-fn size_limits_are_compared_first_and_a_batch_above_them_stops_only_its_partition() {
+fn a_batch_that_the_standby_refuses_despite_its_settings_stops_only_its_partition() {
     let (world, other, fitting) = (World::new(2), (ORDERS.0, 1), "x".repeat(1_000));
-    world.direct[SECONDARY].create(ORDERS.0, 2, &[("max.message.bytes", "500")]);
+    world.direct[SECONDARY].create(ORDERS.0, 2, &[("max.message.bytes", "2000")]);
     world.direct[PRIMARY].grow(ORDERS.0, 2);
     world.direct[PRIMARY].write(ORDERS, &fitting.repeat(3));
-    world.direct[PRIMARY].set(ORDERS.0, "max.message.bytes", "2000");
+    // The standby seems to have a higher limit than it applies.
+    drop(alter(&world.clusters[SECONDARY], ApiKey::DESCRIBE_CONFIGS, |answer| {
+        let all = answer.structs_mut("Results").flat_map(|topic| topic.structs_mut("Configs"));
+        all.filter(|setting| setting.str("Value") == "2000")
+            .for_each(|setting| setting.set("Value", "9000000"));
+    }));
 
     let world = world.start();
 

@@ -27,6 +27,8 @@ pub(super) struct World {
     /// Commands go to the last one.
     pub(super) instances: Vec<Instance>,
     pub(super) clusters: Vec<Cluster>,
+    /// Brokers of Apache Kafka, in the place of those.
+    external: Vec<SocketAddr>,
     /// Clients that bypass Pointsman, by cluster.
     pub(super) direct: Vec<Client>,
     /// A client of the last instance.
@@ -52,12 +54,27 @@ impl World {
         let start = |name: &&str| {
             runtime.block_on(Cluster::start(edit(ClusterSpec::new(name, 1)))).expect("a sandbox")
         };
-        let (clusters, ports) =
-            (Vec::from_iter(NAMES[..count].iter().map(start)), free_ports(2).expect("ports"));
+        let clusters = Vec::from_iter(NAMES[..count].iter().map(start));
         clusters[PRIMARY].create_topic(ORDERS.0, 1, clusters[PRIMARY].brokers(), &[]).expect("a topic");
+        Self::of(runtime, clusters, &[])
+    }
+
+    /// Clusters of one broker that run elsewhere, and have no topic.
+    pub(super) fn on(brokers: &[SocketAddr]) -> Self {
+        Self::of(Builder::new_current_thread().build().expect("a runtime"), Vec::new(), brokers)
+    }
+
+    fn of(runtime: Runtime, clusters: Vec<Cluster>, external: &[SocketAddr]) -> Self {
+        let (count, ports) = (clusters.len() + external.len(), free_ports(2).expect("ports"));
         Self {
             instances: Vec::new(),
-            direct: clusters.iter().map(|of| Client::new(of.addresses()[0])).collect(),
+            direct: clusters
+                .iter()
+                .map(|of| of.addresses()[0])
+                .chain(external.iter().copied())
+                .map(Client::new)
+                .collect(),
+            external: external.to_vec(),
             client: Client::new((host(0), ports[0]).into()),
             main: format!(
                 "chain: {:?}, replication: asynchronous, failover: {{ failback: manual, hold: 1s }}",
@@ -96,10 +113,11 @@ impl World {
             "admin: {{ listen: {admin} }}\nstate: {state}\nvirtual_clusters:\n  main: {{ listen: {listen}, {} }}\nclusters:\n",
             self.main
         );
-        for (name, cluster) in NAMES.iter().zip(&self.clusters) {
+        let servers =
+            self.clusters.iter().map(Cluster::bootstrap).chain(self.external.iter().map(ToString::to_string));
+        for (name, servers) in NAMES.iter().zip(servers) {
             text += &format!(
-                "  {name}: {{ bootstrap_servers: [{}], health: {{ interval: 100ms, timeout: 20s }}, {} }}\n",
-                cluster.bootstrap(),
+                "  {name}: {{ bootstrap_servers: [{servers}], health: {{ interval: 100ms, timeout: 20s }}, {} }}\n",
                 self.access
             );
         }

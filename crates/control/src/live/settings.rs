@@ -20,7 +20,7 @@ pub struct Difference<'a> {
 /// Topics in one request, so that the response stays far below the limit of a connection.
 pub(crate) const AT_ONCE: usize = 500;
 pub(crate) const REPLICATION: &str = "replication.factor";
-const NOTICED: [&str; 9] = [
+const NOTICED: [&str; 10] = [
     "cleanup.policy",
     "delete.retention.ms",
     "max.compaction.lag.ms",
@@ -28,6 +28,7 @@ const NOTICED: [&str; 9] = [
     "message.timestamp.type",
     "min.compaction.lag.ms",
     "min.insync.replicas",
+    "remote.storage.enable",
     "retention.bytes",
     "retention.ms",
 ];

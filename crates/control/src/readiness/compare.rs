@@ -5,7 +5,8 @@ use super::{
     inspect::Seen,
     kinds::{
         APPEND_TIME, COPIER_RIGHTS, COPY_INCOMPLETE, FEW_REPLICAS, HARMFUL_SETTINGS, HIDDEN_SETTINGS,
-        LEADERLESS, NOT_VISIBLE, PRODUCE, RENAMED, RIGHTS, SAME_CLUSTER, SETTINGS, TOPICS, UNUSED_TOPICS,
+        INHERITED_DEFAULTS, LEADERLESS, NOT_VISIBLE, PRODUCE, RENAMED, RIGHTS, SAME_CLUSTER, SETTINGS,
+        TOPICS, UNEXPLAINED_OVERRIDES, UNUSED_TOPICS, WITHHELD_SETTINGS,
     },
     scope::{Member, Memory, Scope},
 };
@@ -16,6 +17,7 @@ use crate::{
 use pointsman_core::{
     cluster::topology::{Topic, Topology},
     config::{Positions, Replication},
+    log::settings::{Ledger, Note},
     observe::readiness::Finding,
 };
 use std::{collections::BTreeSet, sync::Arc};
@@ -51,7 +53,45 @@ impl Side<'_> {
             }
             None => found.push(NOT_VISIBLE.found(name, &format!("{name} does not report rights on topics"))),
         }
+        found.extend(self.notes(scope).into_iter().flatten());
         found
+    }
+
+    /// The settings that the copier leaves to an operator.
+    fn notes(&self, scope: &Scope) -> [Option<Finding>; 3] {
+        let (name, [mut withheld, mut unexplained, mut inherited]) =
+            (self.name(), <[Vec<String>; 3]>::default());
+        for (topic, _) in self.settings() {
+            let Some((ledger, cluster)) = ledger(scope, topic).zip(self.member.id) else { continue };
+            let mut overrides = Vec::new();
+            for (key, note) in ledger.notes(cluster) {
+                match note {
+                    Note::Withheld(value) => withheld.push(format!("{topic}: {key}={value}")),
+                    Note::Inherited(value) => inherited.push(format!("{topic}: {key}={value}")),
+                    Note::Unexplained(value) => overrides.push(format!("{key}={value}")),
+                }
+            }
+            unexplained.extend((!overrides.is_empty()).then(|| format!("{topic}: {}", overrides.join(" "))));
+        }
+        [
+            WITHHELD_SETTINGS.naming(name, &format!("wanted settings are not applied on {name}"), withheld),
+            UNEXPLAINED_OVERRIDES.naming(
+                name,
+                &format!("{name} has overrides of unknown origin"),
+                unexplained,
+            ),
+            INHERITED_DEFAULTS.naming(
+                name,
+                &format!("{name} keeps defaults of a former active cluster"),
+                inherited,
+            ),
+        ]
+    }
+
+    fn withholds(&self, scope: &Scope, topic: &str, key: &str) -> bool {
+        ledger(scope, topic).zip(self.member.id).is_some_and(|(ledger, cluster)| {
+            ledger.notes(cluster).any(|(name, note)| name == key && matches!(note, Note::Withheld(_)))
+        })
     }
 
     fn name(&self) -> &Arc<str> {
@@ -81,11 +121,11 @@ impl Pair<'_> {
                 SAME_CLUSTER.found(to, &format!("{to} and {from} are one cluster: both have the id {id}")),
             ];
         }
-        let pairs =
-            [self.differences(), self.partitions(), self.settings(), self.copies(), self.topic_rights()];
+        let pairs = [self.differences(), self.partitions(), self.copies(), self.topic_rights()];
         pairs
             .into_iter()
             .flatten()
+            .chain(self.settings())
             .chain([self.produce(), self.renamed()])
             .flatten()
             .chain(self.other_rights())
@@ -135,7 +175,9 @@ impl Pair<'_> {
         ]
     }
 
-    fn settings(&self) -> [Option<Finding>; 2] {
+    fn settings(&self) -> [Option<Finding>; 3] {
+        // Here the active cluster may be the one that is wrong.
+        let mut disputed = Vec::new();
         let (name, mut harmful, mut others) = (self.standby.name(), Vec::new(), Vec::new());
         for (topic, expected) in self.active.settings() {
             let (Some(expected), Some(Some(found))) = (expected, self.standby.memory.settings.answer(topic))
@@ -144,12 +186,25 @@ impl Pair<'_> {
             };
             let has_copy = self.scope.copies(topic) || self.scope.replication.is_external();
             for difference in settings::differences(expected, found) {
-                let list = if is_harmful(&difference, has_copy) { &mut harmful } else { &mut others };
+                let list = match is_harmful(&difference, has_copy) {
+                    true if [self.active, self.standby]
+                        .iter()
+                        .any(|side| side.withholds(self.scope, topic, difference.key)) =>
+                    {
+                        &mut disputed
+                    }
+                    true => &mut harmful,
+                    false => &mut others,
+                };
                 list.push(format!("{topic}: {difference}"));
             }
         }
         let what = format!("settings differ on {name}");
-        [HARMFUL_SETTINGS.naming(name, &what, harmful), SETTINGS.naming(name, &what, others)]
+        [
+            HARMFUL_SETTINGS.naming(name, &what, harmful),
+            WITHHELD_SETTINGS.blocking_if(true).naming(name, &what, disputed),
+            SETTINGS.naming(name, &what, others),
+        ]
     }
 
     /// What the copier's own report cannot show yet, because that rests on the last poll of the topics.
@@ -220,6 +275,11 @@ impl Pair<'_> {
             (self.scope.replication == Replication::MirrorMaker2).then(|| renamed(active, standby))??;
         Some(RENAMED.found(name, &format!("{name} has {topic} as {copy}")))
     }
+}
+
+/// A ledger that cannot be read stops the copy, which is a finding of its own.
+fn ledger(scope: &Scope, topic: &str) -> Option<Ledger> {
+    scope.topics.ledger(topic).ok().flatten().filter(|_| scope.copies(topic))
 }
 
 /// Old versions of Metadata have no ids.

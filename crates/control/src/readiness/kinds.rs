@@ -156,6 +156,24 @@ pub(super) const SETTINGS: Kind = Kind {
     consequence: "These topics behave differently after a failover.",
     remedy: "Set the expected values on the standby, unless the difference is intended.",
 };
+pub(super) const WITHHELD_SETTINGS: Kind = Kind {
+    check: "settings",
+    severity: Warning,
+    consequence: "These topics behave differently on that cluster. The wanted values could delete or refuse records there.",
+    remedy: "Set the value that you want directly on each cluster.",
+};
+pub(super) const UNEXPLAINED_OVERRIDES: Kind = Kind {
+    check: "settings",
+    severity: Warning,
+    consequence: "These topics may not follow the defaults of their brokers. An earlier release of Pointsman may have left the overrides.",
+    remedy: "Remove those that nobody wants directly on each cluster, the active one first. Set the others through Pointsman.",
+};
+pub(super) const INHERITED_DEFAULTS: Kind = Kind {
+    check: "settings",
+    severity: Warning,
+    consequence: "These topics do not follow the defaults of the active cluster, and may need more disk space there.",
+    remedy: "Give its brokers these defaults and Pointsman's user DescribeConfigs on the cluster, or set other values on the topics.",
+};
 pub(super) const PRODUCE: Kind = Kind {
     check: "settings",
     severity: Warning,

@@ -6,6 +6,7 @@ use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets, topology::Topology},
     config::{Address, ClusterConfig, CopyConfig, Positions, ReadinessConfig, Replication},
+    log::{ClusterId, Topics},
     observe::{metrics::VirtualClusterMetrics, status::Uncopied},
 };
 use pointsman_socket::Dialer;
@@ -24,6 +25,8 @@ pub(crate) struct Scope {
     pub(crate) replication: Replication,
     pub(crate) positions: Positions,
     pub(crate) copy: Arc<CopyConfig>,
+    /// With one log: what is stored of its topics.
+    pub(crate) topics: Arc<Topics>,
     /// With MirrorMaker 2: its last measured lags.
     pub(crate) uncopied: Vec<Uncopied>,
     pub(crate) metrics: Option<Arc<VirtualClusterMetrics>>,
@@ -37,6 +40,8 @@ type Differences = dyn Fn([&Topology; 2]) -> Vec<Difference> + Send + Sync;
 
 /// A cluster of the chain.
 pub(crate) struct Member {
+    /// Only with one log.
+    pub(crate) id: Option<ClusterId>,
     pub(crate) config: ClusterConfig,
     pub(crate) shared: Arc<Cluster>,
     /// Its healthy brokers, as they are probed.

@@ -92,7 +92,11 @@ impl Reconciler {
     fn scope_of_round(&self, chain: &Chain, watched: &Watched, now: Now) -> Option<Scope> {
         let of = self.config.virtual_clusters.iter().find(|of| chain.is_of(&of.name))?;
         let mut members = watched.line_up.iter().zip(&watched.memories).map(|(name, memory)| {
-            Some(self.member_of_round(self.clusters.iter().find(|of| of.config.name == *name)?, memory))
+            Some(self.member_of_round(
+                chain,
+                self.clusters.iter().find(|of| of.config.name == *name)?,
+                memory,
+            ))
         });
         let active = members.next()??;
         let served = Arc::new(self.served_by(chain));
@@ -108,6 +112,7 @@ impl Reconciler {
             replication: chain.replication,
             positions: chain.positions,
             copy: chain.copy.clone(),
+            topics: chain.one_log.as_ref().map(|logs| logs.topics.clone()).unwrap_or_default(),
             uncopied: chain.one_log.as_ref().map(|logs| logs.uncopied.borrow().clone()).unwrap_or_default(),
             metrics: self.around.metrics.iter().find(|(name, _)| *name == of.name).map(|(_, of)| of.clone()),
             serves: Box::new(move |topic| !is_internal(topic) && routed.has(topic)),
@@ -115,10 +120,16 @@ impl Reconciler {
         })
     }
 
-    fn member_of_round(&self, cluster: &ClusterMonitor, memory: &Arc<Mutex<Memory>>) -> Member {
+    fn member_of_round(
+        &self,
+        chain: &Chain,
+        cluster: &ClusterMonitor,
+        memory: &Arc<Mutex<Memory>>,
+    ) -> Member {
         let healthy = cluster.health.brokers().filter(|broker| broker.state == BrokerState::Healthy);
         let look_up = cluster.refresher.lookups();
         Member {
+            id: chain.one_log.as_ref().and_then(|logs| logs.id(&cluster.config.name)),
             config: cluster.config.clone(),
             shared: cluster.shared.clone(),
             servers: healthy.map(|broker| broker.address).collect(),

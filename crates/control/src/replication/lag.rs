@@ -1,7 +1,7 @@
 //! How far a standby is behind: for operators, for a failback, and for a planned switch.
 
 use super::link::{Fault, Link, Owner, Partition};
-use super::topics::{SETTINGS_ROUND, Topics};
+use super::topics::{Reach, Topics};
 use crate::kafka::Log;
 use pointsman_core::{
     Now,
@@ -97,19 +97,13 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     Ok(())
 }
 
-/// The reversed copier would undo a change that has not followed yet.
-async fn copy_settings(link: &Link) {
-    let (view, mut topics) = (link.view(), Topics::new(&link.source, &link.target));
-    let has_copy = |log: &log::Log| log.places(link.target.id).is_some_and(|of| of.open().is_some());
-    let all: Vec<_> = view
-        .logs
-        .iter()
-        .filter(|(_, logs)| logs.iter().any(has_copy))
-        .map(|(topic, _)| topic.clone())
-        .collect();
-    for some in all.chunks(SETTINGS_ROUND) {
-        drop(topics.configure(some).await);
-    }
+/// After the switch, a change that has not followed yet would count only if it keeps more.
+async fn copy_settings(link: &Arc<Link>) {
+    let (view, all) =
+        (link.view(), Vec::from_iter(link.source.cluster.topology.load().topics.keys().cloned()));
+    let copied = all.iter().filter(|topic| view.has_settings_copied(topic));
+    let copied = Vec::from_iter(copied.map(|topic| (topic.clone(), Reach::of(link, topic))));
+    drop(Box::pin(Topics::new(link).configure(copied)).await);
 }
 
 /// The first partition that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.

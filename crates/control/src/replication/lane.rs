@@ -396,11 +396,30 @@ impl Lane {
         let _writing = self.link.begin_write().await;
         let answers = side.ask(connection.produce_all(&requests, ACKS_MS)).await?;
         for ((batches, cursors), mut answer) in requests.into_iter().zip(cursors).zip(answers) {
-            for ((log, _), cursor) in batches.into_iter().zip(cursors) {
-                self.take_answer(&log, answer.remove(&log), cursor);
+            for ((log, batch), cursor) in batches.into_iter().zip(cursors) {
+                let answer = answer.remove(&log);
+                if let Some(Err(CallError::Code { code, .. })) = &answer {
+                    self.note_refusal(&log, *code, batch.len());
+                }
+                self.take_answer(&log, answer, cursor);
             }
         }
         Ok(())
+    }
+
+    /// The active cluster has accepted this batch once, so the survey adapts the standby's settings to it.
+    fn note_refusal(&mut self, log: &Log, code: i16, bytes: usize) {
+        let Some(may_help) = self.link.refusals.note(&log.0, code, bytes, self.link.now()) else { return };
+        if !self.link.view().share.leads {
+            // The leader takes the partition over, and meets the same refusal.
+            self.link.tell_fleet(log, None);
+        }
+        if may_help && self.partitions.contains_key(log) {
+            self.remove(
+                log,
+                Err(self.link.target.transient("the topic's settings are being adapted to its history")),
+            );
+        }
     }
 
     /// `after`: the end of the copy with this batch.

@@ -1,5 +1,6 @@
 //! What the tasks of one copier share with each other, and with the reconcile loop.
 
+use super::refusals::Refusals;
 use crate::{
     clock::Clock,
     kafka::{CallError, Log},
@@ -18,6 +19,7 @@ use pointsman_core::{
     log::{
         self, ClusterId, Logs, Places, Span, Topics,
         copy::{BadBatch, Cursor},
+        settings::Ledger,
         synchronous::{Marks, Synchronous},
     },
     observe::replication::CopyProgress,
@@ -88,6 +90,8 @@ pub(crate) struct View {
     pub(crate) sides: Arc<[Side]>,
     pub(crate) logs: Logs,
     pub(crate) topics: Arc<Topics>,
+    /// Whether the ledgers in `topics` would outlast a crash.
+    pub(crate) has_stored_ledgers: bool,
     /// The clusters that have quorum and have listed their topics.
     pub(crate) up: Vec<ClusterId>,
     /// When clients last left each cluster, in milliseconds of Unix time.
@@ -104,6 +108,10 @@ pub(crate) struct View {
 }
 
 impl View {
+    pub(super) fn has_settings_copied(&self, topic: &str) -> bool {
+        (self.wants)(topic) && !self.logs.has_left(topic)
+    }
+
     fn marks(&self, standby: ClusterId) -> Option<&Arc<Marks>> {
         self.synchronous.as_ref().filter(|of| of.scope.is_some())?.marks.get(&standby)
     }
@@ -114,6 +122,8 @@ impl View {
 pub(crate) enum Request {
     /// The reply follows when the changes are stored.
     Change(Vec<Change>, oneshot::Sender<()>),
+    /// Decided while this cluster was active. The reply follows when all of them are stored.
+    Ledgers(ClusterId, Vec<LedgerChange>, oneshot::Sender<()>),
     /// The reply follows when no Produce is in flight.
     Hold(oneshot::Sender<Hold>),
     /// A standby has followed the deletions of these topics and generations.
@@ -160,6 +170,15 @@ pub(crate) struct Change {
     pub(crate) after: Option<Places>,
 }
 
+/// A new ledger of a topic's settings.
+#[derive(Debug)]
+pub(crate) struct LedgerChange {
+    pub(crate) topic: Arc<str>,
+    /// The change is void if the topic has another ledger by now.
+    pub(crate) before: Option<Ledger>,
+    pub(crate) after: Ledger,
+}
+
 pub(super) struct Link {
     pub(super) source: Side,
     pub(super) target: Side,
@@ -170,6 +189,7 @@ pub(super) struct Link {
     /// Whether one of them has ever had a lasting fault.
     has_stopped: AtomicBool,
     activity: Mutex<Activity>,
+    pub(super) refusals: Refusals,
     /// Wakes the survey.
     pub(super) due: Notify,
     /// Wakes it after [`RETRY`].
@@ -286,6 +306,7 @@ impl Link {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
             has_stopped: false.into(),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
+            refusals: Refusals::default(),
             failed: Notify::new(),
             restart_at: OnceLock::new(),
             source,

@@ -22,6 +22,7 @@ mod lag;
 mod lane;
 mod late;
 mod link;
+mod refusals;
 mod share;
 pub(crate) mod standby;
 mod supervisor;
@@ -31,7 +32,7 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use lane::RUN_ENDED;
-pub(crate) use link::{Around, Change, Hold, Request, Side, View, Vote};
+pub(crate) use link::{Around, Change, Hold, LedgerChange, Request, Side, View, Vote};
 pub(crate) use share::Share;
 
 use crate::kafka::Log;

@@ -2,13 +2,14 @@
 
 mod begin;
 mod resume;
+mod settings;
 
 use super::{
     brokers::Brokers,
     commits,
     lane::{Copying, FIRST_IDLE_AFTER, Lanes},
     link::{Change, Fault, Link, Owner, Partition, RETRY, Request},
-    topics::{SETTINGS_ROUND, Settings, Topics},
+    topics::{Settings, Topics},
 };
 use crate::kafka::Log;
 use pointsman_core::{
@@ -28,12 +29,8 @@ use tokio::{sync::oneshot, time::sleep};
 
 /// Longest time between two searches for new topics.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Time between two comparisons of a topic's settings.
-const SETTINGS_INTERVAL: Duration = Duration::from_secs(10);
 /// A shorter lag never costs a table its copy, however soon its tombstones expire.
 const REBUILT_AFTER: Duration = Duration::from_secs(60);
-/// Least time between two requests for settings that are compared again.
-const SETTINGS_PAUSE: Duration = Duration::from_secs(2);
 /// Partitions in one round. Their places are stored together.
 const ROUND: usize = 2_000;
 
@@ -45,6 +42,10 @@ struct Survey {
     lanes: Lanes,
     /// For each topic whose settings are on the standby: when they were compared, and what they say.
     configured: BTreeMap<Arc<str>, (Now, Settings)>,
+    /// Why the settings of a topic have not reached the standby in this round.
+    unconfigured: BTreeMap<Arc<str>, Fault>,
+    /// When the settings of each topic were last compared, with any outcome.
+    compared: BTreeMap<Arc<str>, Now>,
     /// The last batches on the standby, as far as they were read together for this round.
     last_batches: BTreeMap<Log, Fetched>,
     /// Their counterparts on the active cluster.
@@ -84,9 +85,11 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
     let mut survey = Survey {
         source,
         target,
-        topics: Topics::new(&link.source, &link.target),
+        topics: Topics::new(&link),
         lanes,
         configured: BTreeMap::new(),
+        unconfigured: BTreeMap::new(),
+        compared: BTreeMap::new(),
         begun: Now::ZERO,
         settings_at: Now::ZERO,
         last_batches: BTreeMap::new(),
@@ -107,6 +110,7 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
                 link.partitions().values().filter(|of| of.owner == Owner::Survey).map(|of| of.due).min();
             pause = next.map_or(pause, |next| next.saturating_sub(link.now()).min(pause));
         }
+        survey.compare_settings().await;
         rest(&link, pause).await;
     }
 }
@@ -178,6 +182,7 @@ impl Survey {
         let due = self.create_due().await;
         // In this order a copy cannot seem longer than its source.
         let (mut targets, mut sources) = (self.target.offsets(&due).await, self.source.offsets(&due).await);
+        self.configure_round(&targets).await;
         self.read_last_batches(&targets).await;
         let mut changes = Vec::new();
         for key in &due {
@@ -196,7 +201,6 @@ impl Survey {
         }
         (self.last_batches, self.originals, self.entries) = Default::default();
         self.store(changes).await;
-        self.compare_settings().await;
         self.restore_topics().await;
     }
 
@@ -339,17 +343,6 @@ impl Survey {
         Some(self.configured.get(topic)?.1.tombstones?.max(REBUILT_AFTER))
     }
 
-    /// Copies the settings of a topic, unless that was done at `since` or later.
-    async fn configure(&mut self, topic: &Arc<str>, since: Now) -> Result<Settings, Fault> {
-        if let Some((_, settings)) = self.configured.get(topic).filter(|(at, _)| *at >= since) {
-            return Ok(*settings);
-        }
-        let found = self.topics.configure(std::slice::from_ref(topic)).await?.remove(topic);
-        let settings = self.link.source.part(found.map(Ok))??;
-        self.configured.insert(topic.clone(), (self.link.now(), settings));
-        Ok(settings)
-    }
-
     /// Creates the topics and partitions with late records that a failover has kept from reaching the active cluster.
     async fn restore_topics(&self) {
         let (link, view) = (&self.link, self.link.view());
@@ -362,34 +355,10 @@ impl Survey {
         for topic in lacking.iter().filter(|topic| {
             view.share.leads && !view.topics.deleted(link.source.id, &topology).contains(*topic)
         }) {
-            let mut back = Topics::new(&link.target, &link.source);
-            if let Err(Fault::Transient(why) | Fault::Lasting(why)) = back.create(topic).await {
+            if let Err(Fault::Transient(why) | Fault::Lasting(why)) = Topics::restore(link, topic).await {
                 tracing::debug!(%topic, "the topic is created later: {why}");
             }
             (link.source.look_up)(std::slice::from_ref(topic));
-        }
-    }
-
-    async fn compare_settings(&mut self) {
-        if self.begun < self.settings_at {
-            return;
-        }
-        self.settings_at = self.begun + SETTINGS_PAUSE;
-        let mut old: Vec<_> =
-            self.configured.iter_mut().filter(|(_, (at, _))| *at + SETTINGS_INTERVAL <= self.begun).collect();
-        old.sort_by_key(|(_, (at, _))| *at);
-        old.truncate(SETTINGS_ROUND);
-        let topics: Vec<Arc<str>> = old.iter().map(|(topic, _)| Arc::clone(topic)).collect();
-        let Ok(mut found) = self.topics.configure(&topics).await else { return };
-        for (topic, (at, known)) in old {
-            *at = self.begun;
-            match found.remove(topic) {
-                Some(Ok(settings)) => *known = settings,
-                Some(Err(Fault::Lasting(why))) => {
-                    tracing::warn!(cluster = &*self.link.target.cluster.name, %topic, "the settings do not follow: {why}");
-                }
-                _ => {}
-            }
         }
     }
 

@@ -1,37 +1,29 @@
-//! Gives a standby the topics of the active cluster, with their partitions and settings. Only differences are written.
+//! Gives a standby the topics and partitions of the active cluster, and carries out the [verdicts](decide) on their settings.
+
+mod observe;
+mod write;
 
 use super::{
-    brokers::{ACKS_MS, Brokers},
-    link::{Fault, Side},
+    brokers::Brokers,
+    link::{Fault, LedgerChange, Link, RETRY, Request, Side},
 };
-use crate::kafka::CallError;
-use crate::kafka::admin::topics::{NewTopic, Setting};
+use pointsman_core::{
+    limits::ENDS_WAIT,
+    log::{
+        self,
+        settings::{CLEANUP_POLICY, Decision, Ledger, Observed, Refused, decide},
+    },
+};
 use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
-
-/// Settings that decide which records a topic keeps. They follow also where they are defaults of the brokers.
-const ESSENTIAL: [&str; 8] = [
-    "cleanup.policy",
-    "compression.type",
-    "delete.retention.ms",
-    "max.message.bytes",
-    "message.timestamp.type",
-    "min.compaction.lag.ms",
-    "retention.bytes",
-    "retention.ms",
-];
-/// Parts of the names of settings that belong to one cluster, or that would refuse old records.
-const LOCAL: [&str; 7] = [
-    "throttled.replicas",
-    "remote.",
-    "local.retention.",
-    "message.format.",
-    "confluent.",
-    "timestamp.before.",
-    "timestamp.difference.",
-];
+use tokio::{
+    sync::oneshot,
+    time::{sleep, timeout},
+};
 
 /// Topics whose settings are read with one request.
 pub(super) const SETTINGS_ROUND: usize = 100;
+/// One pass stores a ledger, and the next one writes. The copier of another standby can come between them.
+const PASSES: usize = 4;
 
 /// What the copier needs to know of a topic.
 #[derive(Clone, Copy)]
@@ -47,13 +39,49 @@ pub(super) struct Settings {
 }
 
 pub(super) struct Topics {
+    link: Arc<Link>,
     source: Brokers,
     target: Brokers,
 }
 
+/// The clusters on which the settings of a topic are compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// The standby is down, or its topic is no copy.
+    Active,
+    Both,
+}
+
+/// One comparison of some topics.
+#[derive(Default)]
+struct Pass {
+    outcomes: BTreeMap<Arc<str>, Result<Settings, Fault>>,
+    ledgers: Vec<LedgerChange>,
+    /// The topics with writes that wait until their ledger is stored.
+    waiting: Vec<Arc<str>>,
+}
+
+impl Reach {
+    /// For a topic whose copy is not about to begin.
+    pub(super) fn of(link: &Link, topic: &str) -> Self {
+        let has_places = |log: &log::Log| log.places(link.target.id).is_some();
+        let is_copy = link.around.view.borrow().logs.of(topic).unwrap_or_default().iter().any(has_places);
+        if is_copy && link.is_up() && link.topic_ids(topic).is_some() { Self::Both } else { Self::Active }
+    }
+}
+
 impl Topics {
-    pub(super) fn new(source: &Side, target: &Side) -> Self {
-        Self { source: Brokers::new(source), target: Brokers::new(target) }
+    pub(super) fn new(link: &Arc<Link>) -> Self {
+        Self::between(link, &link.source, &link.target)
+    }
+
+    fn between(link: &Arc<Link>, source: &Side, target: &Side) -> Self {
+        Self { link: link.clone(), source: Brokers::new(source), target: Brokers::new(target) }
+    }
+
+    /// Creates the topic or the partitions that only the standby has.
+    pub(super) async fn restore(link: &Arc<Link>, topic: &Arc<str>) -> Result<(), Fault> {
+        Self::between(link, &link.target, &link.source).create(topic).await
     }
 
     /// Creates the topic or the partitions that the standby lacks.
@@ -66,129 +94,132 @@ impl Topics {
             let (side, mut admin) = self.target.controller().await?;
             return side.ask(admin.grow(topic, wanted, false)).await;
         }
-        let (all, replicas) =
-            (settings(&mut self.source, topic).await?, replicas(&mut self.source, topic).await?);
-        let settings = all
-            .into_iter()
-            .filter(|of| ESSENTIAL.contains(&&*of.name))
-            .filter_map(|of| Some((of.name, of.value?)))
-            .collect();
-        let (side, mut admin) = self.target.controller().await?;
-        // Brokers that are down count, or the topic would have too few replicas for good.
-        let replicas = replicas.min(side.cluster.topology.load().brokers.len());
-        side.ask(admin.create(
-            NewTopic { name: topic, partitions: wanted, replicas, settings, wait_ms: ACKS_MS },
-            false,
-        ))
-        .await?;
-        tracing::info!(cluster = &*side.cluster.name, "topic {topic} was created for its copy");
-        Ok(())
+        let stored = self.link.view().topics;
+        let source = observe::topics(&mut self.source, from_ref(topic), &stored).await.take(topic)?;
+        let ledger = decide(ledger(&stored, topic)?.as_ref(), &source, None, Refused::default()).ledger;
+        write::create(&mut self.target, topic, [wanted, source.replicas], &ledger).await
     }
 
-    /// Copies the settings that differ, of up to [`SETTINGS_ROUND`] topics.
+    /// Compares the settings of these topics, and changes those that differ. An error means that the copy must not begin.
     pub(super) async fn configure(
         &mut self,
-        topics: &[Arc<str>],
-    ) -> Result<BTreeMap<Arc<str>, Result<Settings, Fault>>, Fault> {
-        let mut found = BTreeMap::new();
-        if topics.is_empty() {
-            return Ok(found);
+        mut topics: Vec<(Arc<str>, Reach)>,
+    ) -> BTreeMap<Arc<str>, Result<Settings, Fault>> {
+        let mut outcomes = BTreeMap::new();
+        for _ in 0..PASSES {
+            let mut pass = Pass::default();
+            for some in topics.chunks(SETTINGS_ROUND) {
+                Box::pin(self.compare(some, &mut pass)).await;
+            }
+            outcomes.append(&mut pass.outcomes);
+            if pass.ledgers.is_empty() {
+                break;
+            }
+            let changed = Vec::from_iter(pass.ledgers.iter().map(|change| change.topic.clone()));
+            let (reply, stored) = oneshot::channel();
+            (self.link.around.ask)(Request::Ledgers(self.source.side.id, pass.ledgers, reply));
+            match timeout(ENDS_WAIT, stored).await {
+                // They are read again, so that no write undoes what a user has set meanwhile.
+                Ok(Ok(())) => topics.retain(|(topic, _)| pass.waiting.contains(topic)),
+                Ok(Err(_)) => {
+                    topics.retain(|(topic, _)| changed.contains(topic));
+                    sleep(RETRY).await;
+                }
+                Err(_) => break,
+            }
         }
-        let (sources, mut targets) =
-            tokio::try_join!(all_settings(&mut self.source, topics), all_settings(&mut self.target, topics))?;
-        for (topic, source) in sources {
-            let outcome =
-                match (self.source.side.part(Some(source)), self.target.side.part(targets.remove(&topic))) {
-                    (Ok(source), Ok(target)) => self.adjust(&topic, &source, &target).await,
-                    (Err(fault), _) | (_, Err(fault)) => Err(fault),
-                };
-            found.insert(topic, outcome);
-        }
-        Ok(found)
+        outcomes
     }
 
-    async fn adjust(
+    async fn compare(&mut self, topics: &[(Arc<str>, Reach)], pass: &mut Pass) {
+        let stored = self.link.view().topics;
+        let all = Vec::from_iter(topics.iter().map(|(topic, _)| topic.clone()));
+        let copies = Vec::from_iter(
+            topics.iter().filter(|(_, reach)| *reach == Reach::Both).map(|(topic, _)| topic.clone()),
+        );
+        let (mut sources, mut targets) = tokio::join!(
+            observe::topics(&mut self.source, &all, &stored),
+            observe::topics(&mut self.target, &copies, &stored)
+        );
+        for (topic, reach) in topics {
+            let outcome = async {
+                let (before, active) = (ledger(&stored, topic)?, sources.take(topic)?);
+                let standby = (*reach == Reach::Both).then(|| targets.take(topic)).transpose()?;
+                let decision = self.decide(topic, before.as_ref(), &active, standby).await?;
+                self.carry_out(topic, before, &decision, pass).await?;
+                Ok(Settings::new(&active, &decision))
+            };
+            let outcome = outcome.await;
+            pass.outcomes.insert(topic.clone(), outcome);
+        }
+    }
+
+    /// The standby's offsets are read only if they can change a verdict.
+    async fn decide(
         &mut self,
         topic: &Arc<str>,
-        source: &[Setting],
-        target: &[Setting],
-    ) -> Result<Settings, Fault> {
-        let mut changes = differences(source, target);
-        if let Some(at) = changes.iter().position(|(name, _)| name == "min.insync.replicas")
-            && changes[at].1.parse::<usize>().ok() > Some(replicas(&mut self.target, topic).await?)
+        ledger: Option<&Ledger>,
+        active: &Observed,
+        standby: Option<Observed>,
+    ) -> Result<Decision, Fault> {
+        let refused = self.link.refusals.of(topic).refused;
+        let decision = decide(ledger, active, standby.as_ref(), refused);
+        let Some(mut standby) = standby.filter(|_| decision.standby.withholds()) else { return Ok(decision) };
+        standby.is_empty = observe::is_empty(&mut self.target, topic).await?;
+        Ok(decide(ledger, active, Some(&standby), refused))
+    }
+
+    /// Only the leader stores and adapts. In a fleet without etcd, its deputy still gives the standby what users set.
+    async fn carry_out(
+        &mut self,
+        topic: &Arc<str>,
+        before: Option<Ledger>,
+        Decision { ledger, active, standby }: &Decision,
+        pass: &mut Pass,
+    ) -> Result<(), Fault> {
+        let view = self.link.view();
+        if !view.share.has_commits() || !(self.link.around.has_permit)() {
+            return Ok(());
+        }
+        let needs_ledger = standby.adapts() || !active.writes().is_empty();
+        if view.share.leads && (before.as_ref() != Some(ledger) || (needs_ledger && !view.has_stored_ledgers))
         {
-            changes.remove(at);
+            pass.ledgers.push(LedgerChange { topic: topic.clone(), before, after: ledger.clone() });
+            pass.waiting.extend(needs_ledger.then(|| topic.clone()));
+            if standby.adapts() {
+                return Err(Fault::Transient("the topic's settings have to be stored first".into()));
+            }
+        } else if view.share.leads {
+            // The copy does not depend on it, and the next comparison retries it.
+            drop(write::alter(&mut self.source, topic, active).await);
+        } else if standby.adapts() {
+            return Ok(());
         }
-        if !changes.is_empty() {
-            let (side, mut admin) = self.target.controller().await?;
-            side.ask(admin.alter(topic, changes)).await?;
-        }
-        let value = |name| source.iter().find(|of| of.name == name)?.value.as_deref();
-        let is_table = value("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
-        Ok(Settings {
+        write::alter(&mut self.target, topic, standby).await
+    }
+}
+
+impl Settings {
+    fn new(active: &Observed, decision: &Decision) -> Self {
+        let value = |name| decision.active.outcome(active, name);
+        let policies = [value(CLEANUP_POLICY), decision.ledger.wanted(CLEANUP_POLICY)];
+        let is_table = policies.iter().flatten().any(|policy| policy.contains("compact"));
+        let tombstones = value("delete.retention.ms").and_then(|ms| ms.parse().ok());
+        Self {
             may_lose_records: value("unclean.leader.election.enable") == Some("true"),
             sets_timestamps: value("message.timestamp.type") == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")
                 .and_then(|bytes| bytes.parse().ok())
                 .unwrap_or(usize::MAX),
-            tombstones: value("delete.retention.ms")
-                .filter(|_| is_table)
-                .and_then(|ms| ms.parse().ok())
-                .map(Duration::from_millis),
-        })
+            tombstones: is_table.then(|| Duration::from_millis(tombstones.unwrap_or(u64::MAX))),
+        }
     }
 }
 
-async fn settings(brokers: &mut Brokers, topic: &Arc<str>) -> Result<Vec<Setting>, Fault> {
-    let found = all_settings(brokers, from_ref(topic)).await?.remove(topic);
-    brokers.side.part(found)
-}
-
-async fn all_settings(
-    brokers: &mut Brokers,
-    topics: &[Arc<str>],
-) -> Result<BTreeMap<Arc<str>, Result<Vec<Setting>, CallError>>, Fault> {
-    let (side, mut admin) = brokers.controller().await?;
-    Ok(side.ask(admin.settings(topics, None)).await?.into_iter().collect())
-}
-
-async fn replicas(brokers: &mut Brokers, topic: &Arc<str>) -> Result<usize, Fault> {
-    let (side, mut admin) = brokers.controller().await?;
-    side.part(
-        side.ask(admin.metadata(4, Some(from_ref(topic))))
-            .await?
-            .replicas()
-            .next()
-            .map(|(_, replicas)| Ok(replicas)),
-    )
-}
-
-/// The values that the standby needs. Settings that its version of Kafka lacks are left out.
-fn differences(source: &[Setting], target: &[Setting]) -> Vec<(String, String)> {
-    let differs = |wanted: &&Setting| {
-        let found = target.iter().find(|found| found.name == wanted.name && found.value != wanted.value);
-        found.is_some_and(|found| wanted.is_own || found.is_own || ESSENTIAL.contains(&&*wanted.name))
-            && !LOCAL.iter().any(|part| wanted.name.contains(part))
-    };
-    source.iter().filter(differs).filter_map(|of| Some((of.name.clone(), of.value.clone()?))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn own_and_essential_settings_follow_but_not_those_of_one_cluster() {
-        let all = |value: &str, own: &[&str]| {
-            ["retention.ms", "segment.ms", "flush.ms", "segment.bytes", "remote.storage.enable"].map(|name| {
-                Setting { name: name.into(), value: Some(value.into()), is_own: own.contains(&name) }
-            })
-        };
-        let source = all("1", &["segment.ms", "remote.storage.enable"]);
-
-        let found = differences(&source, &all("2", &["flush.ms"]));
-
-        assert_eq!(found, ["retention.ms", "segment.ms", "flush.ms"].map(|name| (name.into(), "1".into())));
-        assert_eq!([differences(&source, &source), differences(&source, &[])], [[], []]);
-    }
+fn ledger(stored: &log::Topics, topic: &str) -> Result<Option<Ledger>, Fault> {
+    stored.ledger(topic).map_err(|error| {
+        Fault::Lasting(format!(
+            "the stored settings of the topic cannot be read ({error}): run the release that wrote the state"
+        ))
+    })
 }

@@ -51,6 +51,7 @@ mod read;
 mod replicated;
 mod saved;
 mod scattered;
+pub mod settings;
 mod span;
 mod standing;
 mod switch;

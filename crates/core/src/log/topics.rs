@@ -1,6 +1,6 @@
 //! Topics that are deleted and created again, which gives their offsets a second meaning.
 
-use super::{ClusterId, Entry, Generation, Log, Logs};
+use super::{ClusterId, Entry, Generation, Log, Logs, settings::Ledger};
 use crate::{
     cluster::{CleanupPolicies, LogOffsets, topology::Topology},
     limits::PASSED_OVER_REPORTED,
@@ -16,6 +16,8 @@ use uuid::Uuid;
 /// Compacted topics are stored as the topics of this cluster, which no chain has, so that every release reads the state. In the place of
 /// its id, a topic has nothing or `records@seconds`: see [`Topics::passed_over`].
 const COMPACTED: ClusterId = ClusterId::RETIRED;
+/// The [`Ledger`] of each copied topic is stored in the same way, as JSON. A release that does not know it keeps it with its topic.
+const LEDGERS: ClusterId = ClusterId(0x7fff);
 
 /// Which topic of each cluster the spans refer to, and which topics are compacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +121,31 @@ impl Topics {
     pub fn add_passed_over(&mut self, topic: &Arc<str>, records: u64, now: u64) {
         let records = self.passed_over(topic, now).saturating_add(records);
         self.ids.entry(COMPACTED).or_default().insert(topic.clone(), format!("{records}@{now}"));
+    }
+
+    /// Whether anything is known of a topic's settings.
+    pub fn has_ledger(&self, topic: &str) -> bool {
+        self.ids.get(&LEDGERS).is_some_and(|ledgers| ledgers.contains_key(topic))
+    }
+
+    /// What is known of a topic's settings.
+    ///
+    /// # Errors
+    /// The stored text is no ledger of this release.
+    pub fn ledger(&self, topic: &str) -> Result<Option<Ledger>, serde_json::Error> {
+        self.ids
+            .get(&LEDGERS)
+            .and_then(|ledgers| ledgers.get(topic))
+            .map(|text| serde_json::from_str(text))
+            .transpose()
+    }
+
+    /// Replaces the ledger of a topic, if that is still `before`. Returns whether it was.
+    pub fn replace_ledger(&mut self, topic: &Arc<str>, before: Option<&Ledger>, after: &Ledger) -> bool {
+        let is_current = self.ledger(topic).is_ok_and(|stored| stored.as_ref() == before);
+        let Some(text) = serde_json::to_string(after).ok().filter(|_| is_current) else { return false };
+        self.ids.entry(LEDGERS).or_default().insert(topic.clone(), text);
+        true
     }
 
     /// Adds the ids that are not known yet. Returns whether there were any.

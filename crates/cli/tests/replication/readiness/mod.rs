@@ -31,7 +31,7 @@ impl World {
     }
 
     /// Starts an instance with short rounds. `more`: keys of `readiness`.
-    fn watched(mut self, more: &str) -> Self {
+    pub(super) fn watched(mut self, more: &str) -> Self {
         self.add_instance(&format!("{{ file: state.json }}\nreadiness: {{ interval: 1s, {more} }}"));
         self
     }
@@ -57,7 +57,7 @@ impl World {
 
     /// Waits for a finding with these words, in a chain with the verdict that follows from it. Returns the chain.
     #[track_caller]
-    fn until_found(&self, severity: &str, check: &str, words: &str) -> Value {
+    pub(super) fn until_found(&self, severity: &str, check: &str, words: &str) -> Value {
         let verdict = match severity {
             "blocker" => "not_ready",
             "warning" => "ready",

@@ -27,6 +27,8 @@ pub(crate) struct Setting {
     pub(crate) value: Option<String>,
     /// The topic has it itself, and not as a default.
     pub(crate) is_own: bool,
+    /// The default of the brokers, if it was asked for and is shown.
+    pub(crate) default: Option<String>,
 }
 
 /// The nodes that have a partition.
@@ -91,16 +93,35 @@ impl Admin<'_> {
         topics: &[Arc<str>],
         names: Option<&[&str]>,
     ) -> Result<Vec<(Arc<str>, Result<Vec<Setting>, CallError>)>, CallError> {
+        self.describe_topics(topics, names, false).await
+    }
+
+    /// All settings of each topic, with the defaults behind them.
+    pub(crate) async fn settings_with_defaults(
+        &mut self,
+        topics: &[Arc<str>],
+    ) -> Result<Vec<(Arc<str>, Result<Vec<Setting>, CallError>)>, CallError> {
+        self.describe_topics(topics, None, true).await
+    }
+
+    async fn describe_topics(
+        &mut self,
+        topics: &[Arc<str>],
+        names: Option<&[&str]>,
+        with_synonyms: bool,
+    ) -> Result<Vec<(Arc<str>, Result<Vec<Setting>, CallError>)>, CallError> {
         let resource = |topic: &Arc<str>| {
             let resource = Struct::new().with("ResourceType", TOPIC).with("ResourceName", &**topic);
             resource.with("ConfigurationKeys", names.map(strings))
         };
         let request = Struct::new().with("Resources", topics.iter().map(resource).collect::<Vec<_>>());
-        let answer = self.send(ApiKey::DESCRIBE_CONFIGS, ANY, request).await?;
+        let answer =
+            self.send(ApiKey::DESCRIBE_CONFIGS, ANY, request.with("IncludeSynonyms", with_synonyms)).await?;
         let setting = |of: &Struct| Setting {
             name: of.str("Name").into(),
             value: of.opt_str("Value").map(Into::into),
             is_own: of.int("ConfigSource") == SET_ON_TOPIC,
+            default: broker_default(of),
         };
         let read = |of: &Struct| {
             check(ApiKey::DESCRIBE_CONFIGS, of).map(|()| of.structs("Configs").map(setting).collect())
@@ -141,18 +162,23 @@ impl Admin<'_> {
         }
     }
 
-    /// Sets some settings of a topic, and keeps the others.
+    /// Sets some settings of a topic or with `None` removes them, and keeps the others.
     pub(crate) async fn alter(
         &mut self,
         topic: &str,
-        settings: Vec<(String, String)>,
+        settings: &[(&str, Option<&str>)],
     ) -> Result<(), CallError> {
         const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
-        let set = |(name, value): (String, String)| Struct::new().with("Name", name).with("Value", value);
+        const SET: i8 = 0;
+        const DELETE: i8 = 1;
+        let set = |&(name, value): &(&str, Option<&str>)| {
+            let operation = if value.is_some() { SET } else { DELETE };
+            Struct::new().with("Name", name).with("ConfigOperation", operation).with("Value", value)
+        };
         let resource = Struct::new()
             .with("ResourceType", TOPIC)
             .with("ResourceName", topic)
-            .with("Configs", settings.into_iter().map(set).collect::<Vec<_>>());
+            .with("Configs", settings.iter().map(set).collect::<Vec<_>>());
         self.call(INCREMENTAL_ALTER_CONFIGS, ANY, Struct::new().with("Resources", vec![resource]))
             .await
             .map(drop)
@@ -248,6 +274,13 @@ impl Metadata {
     fn sound_topics(&self) -> impl Iterator<Item = &Struct> {
         self.0.structs("Topics").filter(|t| t.i16("ErrorCode") == 0 && t.opt_str("Name").is_some())
     }
+}
+
+/// The first synonym behind the topic's own value, unless it has another unit.
+fn broker_default(setting: &Struct) -> Option<String> {
+    let synonym = setting.structs("Synonyms").find(|synonym| synonym.int("Source") != SET_ON_TOPIC)?;
+    let has_other_unit = [".hours", ".minutes"].iter().any(|unit| synonym.str("Name").ends_with(unit));
+    synonym.opt_str("Value").filter(|_| !has_other_unit).map(Into::into)
 }
 
 fn topic(t: &Struct) -> Topic {

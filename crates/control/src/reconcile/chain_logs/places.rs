@@ -1,7 +1,7 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{Change, CopiedEnds, Copier, Hold, View};
+use crate::replication::{Change, CopiedEnds, Copier, Hold, LedgerChange, View};
 use pointsman_core::{
     Now,
     failover::moves::Step,
@@ -30,6 +30,8 @@ pub(crate) struct Copiers {
     pub(crate) hold: Option<oneshot::Sender<Hold>>,
     /// Copiers that wait until their changes of a generation are stored.
     pub(crate) storing: Vec<(u64, oneshot::Sender<()>)>,
+    /// The generation with the last change of a ledger.
+    pub(crate) ledgers_changed: u64,
     /// The writes of copiers that a fence has ended.
     pub(crate) ending: Vec<TaskTracker>,
     /// What they had in use, by standby, until the next copier starts.
@@ -132,6 +134,20 @@ impl ChainLogs {
         // The ids of these topics have to be stored with their places.
         self.compared.clear();
         has_changed
+    }
+
+    /// Takes the ledgers that still fit, and returns their number.
+    pub(in super::super) fn change_ledgers(&mut self, active: ClusterId, changes: &[LedgerChange]) -> usize {
+        // The topics of that move would replace these.
+        let is_measured = self.moving.is_some_and(|moving| moving.step() >= Step::Measure);
+        if is_measured || self.clusters.as_ref().is_none_or(|clusters| clusters.home != active) {
+            return 0;
+        }
+        let topics = Arc::make_mut(&mut self.topics);
+        changes
+            .iter()
+            .filter(|change| topics.replace_ledger(&change.topic, change.before.as_ref(), &change.after))
+            .count()
     }
 
     /// Makes the deletions of clients due on the standbys. Returns whether there were any. `generation`: the next one.

@@ -186,6 +186,16 @@ impl Reconciler {
             Request::Vote(term, standby, vote) => return self.on_vote(at, term, standby, vote),
             Request::Hold(reply) => return logs.copiers.hold = Some(reply),
             Request::Change(changes, reply) => logs.change_places(&changes).then_some(reply),
+            Request::Ledgers(active, changes, reply) => {
+                let taken = logs.change_ledgers(active, &changes);
+                if taken > 0 {
+                    logs.copiers.ledgers_changed = self.generation + 1;
+                }
+                if (1..changes.len()).contains(&taken) {
+                    self.decide();
+                }
+                (taken == changes.len()).then_some(reply)
+            }
             Request::Deleted(standby, done) => {
                 logs.end_deletions(standby, &done);
                 self.decide();
@@ -233,6 +243,8 @@ impl Reconciler {
             sides: self.sides(at).collect(),
             logs: published.logs.clone(),
             topics: published.topics.clone(),
+            // A fleet publishes only what is stored.
+            has_stored_ledgers: self.fleet.is_some() || self.is_stored(logs.copiers.ledgers_changed),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
             left_ms: chain.clusters.iter().filter_map(left).collect(),
             wants: Arc::new(move |topic| {

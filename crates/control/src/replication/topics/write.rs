@@ -1,0 +1,73 @@
+//! Creates topics and changes their settings. A setting that a cluster refuses does not hold back the others.
+
+use crate::{
+    kafka::admin::topics::NewTopic,
+    replication::{
+        brokers::{ACKS_MS, Brokers},
+        link::Fault,
+    },
+};
+use pointsman_core::log::settings::{Ledger, Verdicts, is_vital};
+
+/// Hosted clusters accept no other replication factor.
+const USUAL_REPLICAS: usize = 3;
+
+/// If the cluster refuses the topic, it is tried with only its vital settings, and then with the usual number of replicas.
+pub(super) async fn create(
+    brokers: &mut Brokers,
+    name: &str,
+    [partitions, replicas]: [usize; 2],
+    ledger: &Ledger,
+) -> Result<(), Fault> {
+    let (side, mut admin) = brokers.controller().await?;
+    // Brokers that are down count, or the topic would have too few replicas for good.
+    let most = side.cluster.topology.load().brokers.len();
+    let mut attempts = Vec::from([(replicas, true), (replicas, false), (USUAL_REPLICAS, false)].map(
+        |(replicas, has_all)| {
+            let mut settings = ledger.for_new_copy(replicas.min(most));
+            settings.retain(|(name, _)| has_all || is_vital(name));
+            (replicas.min(most), settings)
+        },
+    ));
+    attempts.dedup();
+    let mut outcome = Ok(());
+    for (replicas, settings) in attempts {
+        outcome = side
+            .ask(admin.create(NewTopic { name, partitions, replicas, settings, wait_ms: ACKS_MS }, false))
+            .await;
+        if !matches!(outcome, Err(Fault::Lasting(_))) {
+            break;
+        }
+    }
+    outcome
+        .inspect(|()| tracing::info!(cluster = &*side.cluster.name, "topic {name} was created for its copy"))
+}
+
+/// A refusal is an error only for the [vital](is_vital) settings.
+pub(super) async fn alter(brokers: &mut Brokers, topic: &str, verdicts: &Verdicts) -> Result<(), Fault> {
+    let (vital, others): (Vec<_>, Vec<_>) =
+        verdicts.writes().into_iter().partition(|(name, _)| is_vital(name));
+    // These come first, because they include the lags that restrain a new policy.
+    for change in others {
+        if let Err(fault @ Fault::Transient(_)) = send(brokers, topic, &[change]).await {
+            return Err(fault);
+        }
+    }
+    if vital.is_empty() { Ok(()) } else { send(brokers, topic, &vital).await }
+}
+
+async fn send(brokers: &mut Brokers, topic: &str, changes: &[(&str, Option<&str>)]) -> Result<(), Fault> {
+    let settings =
+        Vec::from_iter(changes.iter().map(|(name, own)| format!("{name}={}", own.unwrap_or("(default)"))))
+            .join(" ");
+    let (side, mut admin) = brokers.controller().await?;
+    let (cluster, outcome) = (&*side.cluster.name, side.ask(admin.alter(topic, changes)).await);
+    match &outcome {
+        Ok(()) => tracing::info!(cluster, topic, settings, "the settings of a topic were changed"),
+        Err(Fault::Lasting(why)) => {
+            tracing::warn!(cluster, topic, settings, "the settings do not follow: {why}")
+        }
+        Err(Fault::Transient(_)) => {}
+    }
+    outcome
+}

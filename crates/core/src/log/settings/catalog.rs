@@ -1,0 +1,89 @@
+//! What Pointsman knows of single topic settings: which ones follow, and which of two values keeps more.
+
+/// Whether a topic is compacted, loses its old segments, or both.
+pub const CLEANUP_POLICY: &str = "cleanup.policy";
+/// The age at which segments are deleted.
+pub const RETENTION_MS: &str = "retention.ms";
+pub(super) const RETENTION_BYTES: &str = "retention.bytes";
+pub(super) const TOMBSTONES_MS: &str = "delete.retention.ms";
+pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
+pub(super) const SIZE_LIMITS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
+pub(super) const TIMESTAMP_LIMITS: [&str; 3] = [
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.difference.max.ms",
+];
+
+/// Settings that decide which records a topic keeps. Releases without a ledger create a copy with overrides for all of them.
+pub(super) const ESSENTIAL: [&str; 8] = [
+    CLEANUP_POLICY,
+    "compression.type",
+    TOMBSTONES_MS,
+    "max.message.bytes",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    RETENTION_BYTES,
+    RETENTION_MS,
+];
+
+/// Parts of the names of settings that belong to one cluster.
+const LOCAL: [&str; 5] =
+    ["throttled.replicas", "remote.", "local.retention.", "message.format.", "confluent."];
+
+/// Whether a copy is wrong or loses records without this setting. Such settings depend on each other, so they are changed together.
+pub fn is_vital(name: &str) -> bool {
+    [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES, "message.timestamp.type"].contains(&name)
+}
+
+pub(super) fn is_local(name: &str) -> bool {
+    LOCAL.iter().any(|part| name.contains(part))
+}
+
+/// Kafka 4's default, for each setting whose broker default counts on other clusters too. Ledgers omit these values, so they must never change.
+pub(super) fn stock(name: &str) -> Option<&'static str> {
+    Some(match name {
+        CLEANUP_POLICY => "delete",
+        "compression.type" => "producer",
+        TOMBSTONES_MS => "86400000",
+        "max.message.bytes" => "1048588",
+        "message.timestamp.after.max.ms" => "3600000",
+        "message.timestamp.type" => "CreateTime",
+        "min.compaction.lag.ms" => "0",
+        RETENTION_BYTES => "-1",
+        RETENTION_MS => "604800000",
+        _ => return None,
+    })
+}
+
+/// Whether a change from `before` to `after` deletes, refuses and risks no further record.
+pub(super) fn is_harmless(name: &str, before: &str, after: &str) -> bool {
+    match name {
+        CLEANUP_POLICY => after.split(',').all(|policy| before.contains(policy.trim())),
+        "unclean.leader.election.enable" => after == before || after == "false",
+        "flush.messages" | "flush.ms" => is_at_least(before, after),
+        _ => !is_limit(name) || is_at_least(after, before),
+    }
+}
+
+/// Whether `value` can stand in for `needed`.
+pub(super) fn suffices(name: &str, value: &str, needed: &str) -> bool {
+    match name {
+        CLEANUP_POLICY => is_harmless(name, value, needed) && is_harmless(name, needed, value),
+        _ if is_limit(name) => is_at_least(value, needed),
+        _ => value == needed,
+    }
+}
+
+/// Whether a higher number keeps, accepts or protects more.
+pub(super) fn is_limit(name: &str) -> bool {
+    [RETENTION_MS, RETENTION_BYTES, TOMBSTONES_MS, MIN_IN_SYNC].contains(&name)
+        || name.ends_with(".compaction.lag.ms")
+        || SIZE_LIMITS.contains(&name)
+        || TIMESTAMP_LIMITS.contains(&name)
+}
+
+/// A negative number means no limit. A text that is no number compares only with itself.
+pub(super) fn is_at_least(value: &str, other: &str) -> bool {
+    let limit = |text: &str| text.parse::<i64>().ok().map(|number| u64::try_from(number).unwrap_or(u64::MAX));
+    value == other || limit(value).zip(limit(other)).is_some_and(|(value, other)| value >= other)
+}

@@ -1,0 +1,269 @@
+//! What users want of a topic's settings, and which overrides each cluster had when it was last seen.
+//!
+//! Only a change on the active cluster that Pointsman has not made is intent. A mere difference between two clusters never is.
+
+use super::{
+    catalog::{self, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC},
+    observed::{Observed, Value},
+};
+use crate::log::ClusterId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The stored knowledge about the settings of one topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ledger {
+    /// The cluster that was last seen active.
+    active: ClusterId,
+    /// For each cluster that was seen: its topic's id, and its role then.
+    clusters: BTreeMap<ClusterId, (u32, Role)>,
+    /// Without the entries that equal [`Entry::new`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    settings: BTreeMap<String, Entry>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Role {
+    Active,
+    Standby,
+}
+
+/// One setting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) wanted: Wanted,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) on: BTreeMap<ClusterId, Seen>,
+}
+
+/// What clients may rely on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Wanted {
+    /// Each cluster has its own default.
+    Nothing,
+    /// A user has set this on the topic.
+    Intent(String),
+    /// The default of the active cluster. It changes with that.
+    Default(String),
+    /// The default of a cluster that was active before. It stays until the active one's default suffices, or a user sets a value.
+    Inherited(String),
+}
+
+/// One setting on one cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Seen {
+    /// The topic's override.
+    #[serde(default, skip_serializing_if = "is_default")]
+    own: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) writing: Writing,
+    /// Pointsman has found the value there, and does not know who relies on it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_found: bool,
+}
+
+/// A change by Pointsman that may have taken effect since.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Writing {
+    #[default]
+    Nothing,
+    /// `None` removes the override.
+    Override(Option<String>),
+}
+
+/// What an operator should know about a setting on one cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Note<'a> {
+    /// It has this override, which no user is known to want. A release without a ledger may have left it.
+    Unexplained(&'a str),
+    /// It does not get this value, because that could delete or refuse records.
+    Withheld(&'a str),
+    /// It is active, and has this override because its own default would not suffice.
+    Inherited(&'a str),
+}
+
+impl Ledger {
+    /// The overrides of a new copy with so many replicas. Adaptations follow once they are recorded.
+    pub fn for_new_copy(&self, replicas: usize) -> Vec<(String, String)> {
+        let intents = self.settings.iter().filter_map(|(name, entry)| Some((name, entry.wanted.intent()?)));
+        intents
+            .filter(|(name, value)| {
+                *name != MIN_IN_SYNC || catalog::is_at_least(&replicas.to_string(), value)
+            })
+            .map(|(name, value)| (name.clone(), value.to_owned()))
+            .collect()
+    }
+
+    /// The value that clients may rely on.
+    pub fn wanted(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).map_or(catalog::stock(name), |entry| entry.wanted.value())
+    }
+
+    /// The value that a user has set.
+    pub fn intent(&self, name: &str) -> Option<&str> {
+        self.settings.get(name)?.wanted.intent()
+    }
+
+    /// The settings of a cluster that need a look, by name.
+    pub fn notes(&self, cluster: ClusterId) -> impl Iterator<Item = (&str, Note<'_>)> {
+        // Such a release has copied the overrides back too, and there they look like intent.
+        let has_old_copy = self.clusters.keys().any(|cluster| self.is_old_copy(*cluster));
+        self.settings.iter().filter_map(move |(name, entry)| {
+            let seen = entry.on.get(&cluster)?;
+            let note = match (seen.own.as_deref(), &entry.wanted) {
+                (_, Wanted::Intent(value)) if seen.is_found => Note::Withheld(value),
+                (None, wanted) if seen.is_found => Note::Withheld(wanted.value()?),
+                (Some(own), wanted) if seen.is_found => wanted
+                    .value()
+                    .filter(|wanted| name == CLEANUP_POLICY && !catalog::suffices(name, own, wanted))
+                    .map_or(Note::Unexplained(own), Note::Withheld),
+                (Some(own), _) if has_old_copy && ESSENTIAL.contains(&&**name) => Note::Unexplained(own),
+                (Some(own), Wanted::Inherited(_)) if cluster == self.active => Note::Inherited(own),
+                _ => return None,
+            };
+            Some((&**name, note))
+        })
+    }
+
+    fn is_old_copy(&self, cluster: ClusterId) -> bool {
+        let all =
+            ESSENTIAL.map(|name| self.settings.get(name)?.on.get(&cluster).filter(|seen| seen.own.is_some()));
+        all.iter().all(Option::is_some) && all.iter().flatten().any(|seen| seen.is_found)
+    }
+
+    /// The ledger after these observations. A topic that was created again on the active cluster gets a new one.
+    pub(super) fn learn(before: Option<&Self>, active: &Observed, standby: Option<&Observed>) -> Self {
+        let before = before
+            .filter(|known| !known.clusters.contains_key(&active.cluster) || known.role(active).is_some());
+        let mut ledger = before.cloned().unwrap_or_else(|| Self::first(active, standby));
+        ledger.learn_active(active);
+        if let Some(standby) = standby {
+            ledger.learn_standby(standby, active);
+        }
+        ledger
+    }
+
+    /// At first the overrides of the active cluster are the intent, apart from those that look like copied defaults.
+    fn first(active: &Observed, standby: Option<&Observed>) -> Self {
+        let origin = standby.filter(|_| active.overrides_all_essentials());
+        let entries = active.values.iter().filter_map(|(name, value)| {
+            let own = value.own()?.to_owned();
+            let is_copied_default = ESSENTIAL.contains(&&**name)
+                && origin.and_then(|origin| origin.values.get(name)) == Some(&Value::Default(own.clone()));
+            let wanted = if is_copied_default { Wanted::Inherited(own) } else { Wanted::Intent(own) };
+            Some((name.clone(), Entry { wanted, on: BTreeMap::new() }))
+        });
+        Self { active: active.cluster, clusters: BTreeMap::new(), settings: entries.collect() }
+    }
+
+    fn learn_active(&mut self, active: &Observed) {
+        let (is_known, has_switched) = (self.role(active).is_some(), self.active != active.cluster);
+        let clusters = Vec::from_iter(self.clusters.keys().copied());
+        for (name, value) in &active.values {
+            let entry = self.entry(name);
+            if let (true, Wanted::Default(former)) = (has_switched, &entry.wanted) {
+                entry.wanted = Wanted::Inherited(former.clone());
+            }
+            let has_changed = entry.on.entry(active.cluster).or_default().update(value, is_known);
+            // Tools remove the overrides that they do not know. That says nothing if it hits an adaptation.
+            if has_changed && value.own().or(entry.wanted.intent()).is_some() {
+                entry.wanted = value.own().map_or(Entry::new(name).wanted, |own| Wanted::Intent(own.into()));
+                for cluster in &clusters {
+                    // The change may be older than the switch, and meant for a standby alone.
+                    entry.on.entry(*cluster).or_default().is_found = has_switched;
+                }
+            }
+            entry.wanted.follow_default(name, value);
+        }
+        self.active = active.cluster;
+        self.clusters.insert(active.cluster, (active.topic_id, Role::Active));
+    }
+
+    /// A change that a switch has overtaken is intent if there is no newer one. It may have been made on the standby, so it must be harmless.
+    fn learn_standby(&mut self, standby: &Observed, active: &Observed) {
+        let role = self.role(standby);
+        for (name, value) in &standby.values {
+            let Entry { wanted, on } = self.entry(name);
+            let seen = on.entry(standby.cluster).or_default();
+            let was_current = role == Some(Role::Active) && seen.own.as_deref() == wanted.intent();
+            if seen.update(value, role.is_some())
+                && was_current
+                && let Some((own, present)) = value.own().zip(active.effective(name))
+                && own != present
+                && wanted
+                    .value()
+                    .into_iter()
+                    .chain([present])
+                    .all(|before| catalog::is_harmless(name, before, own))
+            {
+                *wanted = Wanted::Intent(own.into());
+            }
+        }
+        self.clusters.insert(standby.cluster, (standby.topic_id, Role::Standby));
+    }
+
+    /// `None`: this topic of that cluster was never seen.
+    fn role(&self, topic: &Observed) -> Option<Role> {
+        let (id, role) = *self.clusters.get(&topic.cluster)?;
+        (id == topic.topic_id || id == 0 || topic.topic_id == 0).then_some(role)
+    }
+
+    pub(super) fn entry(&mut self, name: &str) -> &mut Entry {
+        self.settings.entry(name.into()).or_insert_with(|| Entry::new(name))
+    }
+
+    /// Drops what need not be stored.
+    pub(super) fn shrink(&mut self) {
+        self.settings.retain(|name, entry| {
+            entry.on.retain(|_, seen| !is_default(seen));
+            *entry != Entry::new(name)
+        });
+    }
+}
+
+impl Entry {
+    fn new(name: &str) -> Self {
+        let wanted = catalog::stock(name).map_or(Wanted::Nothing, |value| Wanted::Default(value.into()));
+        Self { wanted, on: BTreeMap::new() }
+    }
+}
+
+impl Wanted {
+    pub(super) fn value(&self) -> Option<&str> {
+        match self {
+            Self::Nothing => None,
+            Self::Intent(value) | Self::Default(value) | Self::Inherited(value) => Some(value),
+        }
+    }
+
+    pub(super) fn intent(&self) -> Option<&str> {
+        self.value().filter(|_| matches!(self, Self::Intent(_)))
+    }
+
+    fn follow_default(&mut self, name: &str, active: &Value) {
+        let Some(default) = active.broker_default() else { return };
+        match self {
+            Self::Nothing | Self::Intent(_) => {}
+            Self::Inherited(former) if !catalog::suffices(name, default, former) => {}
+            Self::Default(_) | Self::Inherited(_) => *self = Self::Default(default.into()),
+        }
+    }
+}
+
+impl Seen {
+    /// Returns whether somebody else has changed the override. `is_known`: this topic of that cluster was seen before.
+    fn update(&mut self, value: &Value, is_known: bool) -> bool {
+        let own = value.own().map(str::to_owned);
+        let has_changed = is_known && own != self.own && self.writing != Writing::Override(own.clone());
+        self.is_found |= has_changed || !is_known;
+        self.own = own;
+        has_changed
+    }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

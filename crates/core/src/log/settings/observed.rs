@@ -1,0 +1,86 @@
+//! The settings of a topic as one cluster reports them.
+
+use super::catalog::{self, ESSENTIAL, TOMBSTONES_MS};
+use crate::log::ClusterId;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// Stands for a negative `delete.retention.ms`, which Kafka refuses. Its cleaner adds the value to the time, so the largest number would overflow.
+const CENTURY_MS: &str = "3155760000000";
+
+/// A topic on one cluster.
+#[derive(Debug, Clone)]
+pub struct Observed {
+    pub(super) cluster: ClusterId,
+    /// The first bits of the topic's id; 0: the cluster has no ids.
+    pub(super) topic_id: u32,
+    /// Its replication factor.
+    pub replicas: usize,
+    /// Whether it is known to have no record, so that no change can delete one.
+    pub is_empty: bool,
+    pub(super) values: BTreeMap<String, Value>,
+}
+
+/// A setting on one cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Value {
+    /// The topic has the default of the brokers.
+    Default(String),
+    /// The topic has a value of its own.
+    Override {
+        /// That value.
+        value: String,
+        /// What it would have otherwise; `None`: the cluster does not show that.
+        default: Option<String>,
+    },
+}
+
+impl Observed {
+    /// A topic that may have records. Settings that belong to one cluster are left out.
+    pub fn new(
+        (cluster, topic_id): (ClusterId, Uuid),
+        replicas: usize,
+        values: impl IntoIterator<Item = (String, Value)>,
+    ) -> Self {
+        let mut values = BTreeMap::from_iter(values.into_iter().filter(|(name, _)| !catalog::is_local(name)));
+        let tombstones = match values.get_mut(TOMBSTONES_MS) {
+            Some(Value::Default(value)) => [Some(value), None],
+            Some(Value::Override { value, default }) => [Some(value), default.as_mut()],
+            None => [None, None],
+        };
+        tombstones
+            .into_iter()
+            .flatten()
+            .filter(|ms| ms.starts_with('-'))
+            .for_each(|ms| *ms = CENTURY_MS.into());
+        Self { cluster, topic_id: topic_id.as_fields().0, replicas, is_empty: false, values }
+    }
+
+    /// The value that applies.
+    pub fn effective(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(Value::effective)
+    }
+
+    /// Whether a release without a ledger may have created it as a copy.
+    pub(super) fn overrides_all_essentials(&self) -> bool {
+        ESSENTIAL.iter().all(|name| self.values.get(*name).and_then(Value::own).is_some())
+    }
+}
+
+impl Value {
+    pub(super) fn effective(&self) -> &str {
+        let (Self::Default(value) | Self::Override { value, .. }) = self;
+        value
+    }
+
+    pub(super) fn own(&self) -> Option<&str> {
+        matches!(self, Self::Override { .. }).then(|| self.effective())
+    }
+
+    pub(super) fn broker_default(&self) -> Option<&str> {
+        match self {
+            Self::Default(value) => Some(value),
+            Self::Override { default, .. } => default.as_deref(),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Batches of a topic's history that its present settings refuse on a standby.
+
+use super::catalog::{CLEANUP_POLICY, SIZE_LIMITS, TIMESTAMP_LIMITS};
+
+const MESSAGE_TOO_LARGE: i16 = 10;
+const RECORD_LIST_TOO_LARGE: i16 = 18;
+const INVALID_TIMESTAMP: i16 = 32;
+const INVALID_RECORD: i16 = 87;
+
+/// What a standby has refused, and so has to accept until the copy has caught up.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Refused {
+    /// The size of the largest batch, rounded up so that growing batches need few changes.
+    bytes: Option<i32>,
+    timestamp: bool,
+    /// A compacted topic refuses records without a key.
+    record: bool,
+}
+
+impl Refused {
+    /// Adds the error code of a batch of so many bytes; `None`: no setting causes that error.
+    pub fn with(self, code: i16, bytes: usize) -> Option<Self> {
+        match code {
+            MESSAGE_TOO_LARGE | RECORD_LIST_TOO_LARGE => {
+                let bytes = i32::try_from(bytes.next_power_of_two()).unwrap_or(i32::MAX);
+                Some(Self { bytes: self.bytes.max(Some(bytes)), ..self })
+            }
+            INVALID_TIMESTAMP => Some(Self { timestamp: true, ..self }),
+            INVALID_RECORD => Some(Self { record: true, ..self }),
+            _ => None,
+        }
+    }
+
+    /// The value of a setting that accepts those batches.
+    pub(super) fn needs(self, name: &str) -> Option<String> {
+        match name {
+            CLEANUP_POLICY if self.record => Some("delete".into()),
+            _ if self.timestamp && TIMESTAMP_LIMITS.contains(&name) => Some(i64::MAX.to_string()),
+            _ => self.bytes.filter(|_| SIZE_LIMITS.contains(&name)).map(|bytes| bytes.to_string()),
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! The rule that says what becomes of each setting on the active cluster and on a standby.
+
+use super::{
+    catalog::{self, CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS},
+    ledger::{Entry, Ledger, Seen, Wanted, Writing},
+    observed::{Observed, Value},
+    refused::Refused,
+};
+use std::collections::BTreeMap;
+
+/// What follows from the observations of one topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decision {
+    /// It has to be stored before any write to the active cluster, and before any adaptation. Otherwise those would be taken for intent.
+    pub ledger: Ledger,
+    /// For the active cluster.
+    pub active: Verdicts,
+    /// Empty if no standby was observed.
+    pub standby: Verdicts,
+}
+
+/// The verdicts of one cluster by the name of the setting, without those that are [in step](Verdict::InStep).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Verdicts(pub BTreeMap<String, Verdict>);
+
+/// What becomes of a setting on one cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// It is as it should be.
+    InStep,
+    /// It gets the override that users want, or with `None` loses its override.
+    Follow(Option<String>),
+    /// It gets an override that only this cluster needs.
+    Adapt(String),
+    /// It has an override of unknown origin, which does no harm today. That stays.
+    Tolerate,
+    /// The wanted value could delete or refuse records that this cluster was found to keep. It stays as it is.
+    Withhold,
+}
+
+/// One setting on one cluster.
+struct Case<'a> {
+    name: &'a str,
+    value: &'a Value,
+    topic: &'a Observed,
+    wanted: &'a Wanted,
+    /// What the cluster needs for now, whatever users want.
+    floor: Option<&'a str>,
+}
+
+/// Decides about all settings of a topic. `standby`: `None` if it is down, or if its topic is none of Pointsman's business.
+///
+/// `ledger` must have been read before the clusters were. With the new ledger, the same observations give the same decision.
+pub fn decide(
+    ledger: Option<&Ledger>,
+    active: &Observed,
+    standby: Option<&Observed>,
+    refused: Refused,
+) -> Decision {
+    let mut ledger = Ledger::learn(ledger, active, standby);
+    let of_active = judge(&mut ledger, active, |_| None);
+    // A copy holds all that clients can read, also where the active cluster keeps more than is wanted.
+    let kept = |name: &str| {
+        let is_kept = matches!(of_active.0.get(name), Some(Verdict::Tolerate | Verdict::Withhold));
+        active
+            .effective(name)
+            .filter(|_| is_kept && catalog::is_limit(name) && catalog::stock(name).is_some())
+    };
+    let floor = |name: &str| higher(name, kept(name), refused.needs(name).as_deref()).map(str::to_owned);
+    let standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
+    ledger.shrink();
+    Decision { ledger, active: of_active, standby }
+}
+
+fn judge(ledger: &mut Ledger, topic: &Observed, floor: impl Fn(&str) -> Option<String>) -> Verdicts {
+    let may_expire = ledger.wanted(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete"));
+    let mut verdicts = Verdicts::default();
+    // By the order of the names, the policy is decided before the retention.
+    for (name, value) in &topic.values {
+        let would_expire = [RETENTION_MS, RETENTION_BYTES].contains(&&**name)
+            && verdicts.outcome(topic, CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete"));
+        let floor = if would_expire && !may_expire { Some("-1".into()) } else { floor(name) };
+        let Entry { wanted, on } = ledger.entry(name);
+        let seen = on.entry(topic.cluster).or_default();
+        let verdict = Case { name, value, topic, wanted, floor: floor.as_deref() }.verdict(seen);
+        seen.writing = verdict.write().map_or(Writing::Nothing, |own| Writing::Override(own.map(Into::into)));
+        if verdict != Verdict::InStep {
+            verdicts.0.insert(name.clone(), verdict);
+        }
+    }
+    verdicts
+}
+
+impl Verdicts {
+    /// The overrides to set, and with `None` to remove.
+    pub fn writes(&self) -> Vec<(&str, Option<&str>)> {
+        self.0.iter().filter_map(|(name, verdict)| Some((&**name, verdict.write()?))).collect()
+    }
+
+    /// Whether any is [`Verdict::Adapt`].
+    pub fn adapts(&self) -> bool {
+        self.0.values().any(|verdict| matches!(verdict, Verdict::Adapt(_)))
+    }
+
+    /// Whether any is [`Verdict::Withhold`].
+    pub fn withholds(&self) -> bool {
+        self.0.values().any(|verdict| *verdict == Verdict::Withhold)
+    }
+
+    /// The value that applies after the writes.
+    pub fn outcome<'a>(&'a self, topic: &'a Observed, name: &str) -> Option<&'a str> {
+        let value = topic.values.get(name)?;
+        self.0.get(name).and_then(Verdict::write).unwrap_or(value.own()).or(value.broker_default())
+    }
+}
+
+impl Verdict {
+    fn write(&self) -> Option<Option<&str>> {
+        match self {
+            Self::Follow(own) => Some(own.as_deref()),
+            Self::Adapt(own) => Some(Some(own)),
+            Self::InStep | Self::Tolerate | Self::Withhold => None,
+        }
+    }
+}
+
+impl Case<'_> {
+    fn verdict(&self, seen: &mut Seen) -> Verdict {
+        let usual = self.usual_override();
+        let usual = usual.as_deref();
+        seen.is_found &= !self.can_take_over(usual);
+        if seen.is_found {
+            return self.verdict_on_found(usual);
+        }
+        let goal = match (self.floor, usual.or(self.value.broker_default())) {
+            (None, _) => usual,
+            (Some(floor), Some(outcome)) if catalog::suffices(self.name, outcome, floor) => usual,
+            (floor, Some(_)) => floor,
+            (floor, None) => higher(self.name, self.value.own(), floor),
+        };
+        match goal {
+            _ if goal == self.value.own() => Verdict::InStep,
+            Some(own) if goal != self.wanted.intent() => Verdict::Adapt(own.into()),
+            _ => Verdict::Follow(goal.map(Into::into)),
+        }
+    }
+
+    /// The override that the cluster needs without a floor.
+    fn usual_override(&self) -> Option<String> {
+        let default = self.value.broker_default();
+        match self.wanted {
+            Wanted::Nothing => None,
+            Wanted::Intent(value) if self.name == MIN_IN_SYNC && self.value.own() != Some(value) => {
+                let replicas = self.topic.replicas.max(1).to_string();
+                match catalog::is_at_least(&replicas, value) {
+                    true => Some(value.clone()),
+                    false => Some(replicas).filter(|replicas| default != Some(replicas)),
+                }
+            }
+            Wanted::Intent(value) => Some(value.clone()),
+            Wanted::Default(value) | Wanted::Inherited(value) => Some(value.clone())
+                .filter(|value| !default.is_some_and(|own| catalog::suffices(self.name, own, value))),
+        }
+    }
+
+    /// Whether Pointsman may manage a found value from now on. It leaves an unexplained override alone, unless the copy needs more.
+    fn can_take_over(&self, usual: Option<&str>) -> bool {
+        let is_safe = usual.or(self.value.broker_default()).is_some_and(|after| self.is_safe(after));
+        is_safe && (!self.is_unexplained() || self.floor.is_some_and(|floor| !self.suffices_for(floor)))
+    }
+
+    /// A found value is never removed, and only ever raised.
+    fn verdict_on_found(&self, usual: Option<&str>) -> Verdict {
+        let needed =
+            higher(self.name, usual.or(self.wanted.value().filter(|_| self.is_unexplained())), self.floor);
+        match needed.filter(|needed| !self.suffices_for(needed)) {
+            Some(needed) if self.is_safe(needed) => Verdict::Adapt(needed.into()),
+            None if self.is_unexplained() => Verdict::Tolerate,
+            _ => Verdict::Withhold,
+        }
+    }
+
+    fn is_unexplained(&self) -> bool {
+        self.value.own().is_some() && self.wanted.intent().is_none()
+    }
+
+    fn is_safe(&self, after: &str) -> bool {
+        self.topic.is_empty || catalog::is_harmless(self.name, self.value.effective(), after)
+    }
+
+    fn suffices_for(&self, needed: &str) -> bool {
+        catalog::suffices(self.name, self.value.effective(), needed)
+    }
+}
+
+/// `value` if it suffices for `floor`, and else that.
+fn higher<'a>(name: &str, value: Option<&'a str>, floor: Option<&'a str>) -> Option<&'a str> {
+    value.filter(|value| floor.is_none_or(|floor| catalog::suffices(name, value, floor))).or(floor)
+}
