@@ -83,7 +83,9 @@ impl Machine {
         let activated = if saved.since == self.since { self.activated } else { now };
         let restored = Self::restore(saved, self.chain.clone(), self.rules.clone(), activated);
         let (seen, full_topic) = (std::mem::take(&mut self.seen), self.full_topic.take());
-        *self = Self { seen, full_topic, settles: self.settles, ..restored };
+        self.remember_pin();
+        let former_pins = std::mem::take(&mut self.former_pins);
+        *self = Self { seen, full_topic, former_pins, settles: self.settles, ..restored };
         self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
         let Some(phases) = saved.phases.clone() else { return };
         let Phases { last, epoch_base, parting, forming, settling, pending, fence, drain, .. } = *phases;

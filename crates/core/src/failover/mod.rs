@@ -189,6 +189,8 @@ pub struct Machine {
     activated: Now,
     /// An operator chose the active cluster: no automatic failback.
     pinned: bool,
+    /// The clusters that were pinned when they were last active, for [`Machine::revert`].
+    former_pins: Vec<Arc<str>>,
     /// An operator chose the active cluster without quorum, and it has had none since: that is no reason to leave it.
     forced: bool,
 }
@@ -269,6 +271,7 @@ impl Machine {
             since: 0,
             activated: Now::ZERO,
             pinned: false,
+            former_pins: Vec::new(),
             forced: false,
         }
     }
@@ -404,7 +407,10 @@ impl Machine {
 
     /// Cancels a switch whose cluster is active but has served nobody. Nothing is waited for on the way back.
     pub fn revert(&mut self, to: Arc<str>, moment: &mut Moment<'_>) -> Vec<Action> {
-        self.leave(Some(to), Reason::Behind, None, moment)
+        let was_pinned = self.former_pins.contains(&to);
+        let actions = self.leave(Some(to), Reason::Behind, None, moment);
+        self.pinned = was_pinned;
+        actions
     }
 
     /// Takes a changed configuration of the chain in. An active cluster that is no longer in it is left.
@@ -441,6 +447,13 @@ impl Machine {
         {
             (left.wanted, left.reason) = (left.from.clone(), Reason::Behind);
             self.pass_fence();
+        }
+    }
+
+    fn remember_pin(&mut self) {
+        if let Phase::Serving(active) = &self.phase {
+            self.former_pins.retain(|cluster| cluster != active);
+            self.former_pins.extend(self.pinned.then(|| active.clone()));
         }
     }
 
@@ -498,6 +511,7 @@ impl Machine {
         moment: &mut Moment<'_>,
     ) -> Vec<Action> {
         let from = self.active().cloned();
+        self.remember_pin();
         self.parting = None;
         // Without a next cluster, and after a drain has begun, clients have seen other epochs.
         let resumable = (wanted.is_some() && !self.trailing()).then_some((self.since, self.epoch_base));
@@ -550,7 +564,7 @@ impl Machine {
             self.term = self.term.saturating_add(1);
         }
         let chosen = reason == Reason::Command && wanted.is_some();
-        let stays = reason == Reason::Behind && self.pinned;
+        let stays = reason == Reason::Behind && self.pinned && wanted.is_some();
         self.pinned = (chosen || stays) && self.chain.first() != Some(&cluster);
         self.forced = self.standing(&cluster) != Standing::Quorum;
         self.phase = Phase::Serving(cluster.clone());
