@@ -271,6 +271,42 @@ fn a_setting_that_the_standby_refuses_holds_back_neither_the_others_nor_the_copy
 }
 
 #[test]
+fn a_copy_that_is_compacted_too_early_blocks_readiness() {
+    let (world, lags) = (World::new(2), ["min.compaction.lag.ms", "delete.retention.ms"]);
+    world.direct[PRIMARY].create(TABLE.0, 1, &[COMPACTED[0], (lags[0], MONTH), (lags[1], MONTH)]);
+    // The standby refuses a number beyond 63 bits.
+    drop(alter(&world.clusters[PRIMARY], ApiKey::DESCRIBE_CONFIGS, |answer| {
+        let all = answer.structs_mut("Results").flat_map(|topic| topic.structs_mut("Configs"));
+        all.filter(|setting| setting.str("Value") == MONTH)
+            .for_each(|setting| setting.set("Value", "9999999999999999999"));
+    }));
+
+    let world = world.watched("");
+
+    for name in lags {
+        world.until_found("blocker", "settings", &format!("table: {name}"));
+    }
+}
+
+#[test]
+fn the_last_copy_of_a_former_topic_gets_no_settings_of_the_new_one() {
+    let (world, events) = (World::new(2), ("events", 0));
+    world.direct[PRIMARY].create(events.0, 2, &[]);
+    let world = world.start();
+    world.append(events, "a");
+    world.direct[PRIMARY].delete(events.0);
+    world.direct[PRIMARY].create(events.0, 2, &[("segment.ms", "60000")]);
+    world.until_stopped(events, "records of its own");
+
+    for topic in [events.0, ORDERS.0] {
+        world.direct[PRIMARY].set(topic, RETENTION, "3600000");
+    }
+
+    until_eq(|| world.overrides(ORDERS.0), &["retention.ms=3600000"; 2]);
+    assert_eq!(world.overrides(events.0)[SECONDARY], "");
+}
+
+#[test]
 #[ignore = "needs etcd"]
 fn a_new_leader_knows_which_overrides_are_adaptations() {
     let Some(etcd) = etcd_or_skip("a_new_leader_knows_which_overrides_are_adaptations") else { return };

@@ -9,7 +9,10 @@ fn obstacle(world: &World) -> PathBuf {
 }
 
 fn unwritable() -> World {
-    let world = World::copied(2, "a");
+    obstructed(World::copied(2, "a"))
+}
+
+fn obstructed(world: World) -> World {
     until(|| fs::create_dir(obstacle(&world)).map_err(|error| error.to_string()));
     world
 }
@@ -72,4 +75,31 @@ fn a_waiting_failover_is_cancelled_when_the_old_cluster_is_back() {
     world.until_active(PRIMARY);
     assert_eq!(world.client.write(ORDERS, "b"), 1);
     world.direct[SECONDARY].until_read(ORDERS, "a b");
+}
+
+#[test]
+fn a_cancelled_failover_keeps_the_pin() {
+    let world = World::copied(2, "a");
+    world.switch(SECONDARY);
+    world.client.write(ORDERS, "b");
+    world.direct[PRIMARY].until_read(ORDERS, "a b");
+    let world = obstructed(world);
+    world.kill(SECONDARY);
+    until_eq(|| world.status()["virtual_clusters"][0]["switches_total"].as_u64() >= Some(2), &true);
+
+    world.revive(SECONDARY);
+
+    world.until_active(SECONDARY);
+    assert_eq!(world.status()["virtual_clusters"][0]["pinned"], true);
+}
+
+#[test]
+fn an_adaptation_that_cannot_be_stored_holds_back_no_harmless_setting() {
+    let world = unwritable();
+    world.direct[PRIMARY].set_default("log.retention.ms", "-1");
+
+    world.direct[PRIMARY].set(ORDERS.0, "retention.bytes", "5000000");
+    world.direct[PRIMARY].set(ORDERS.0, "max.message.bytes", "9000000");
+
+    until_eq(|| world.direct[SECONDARY].overrides(ORDERS.0), &"max.message.bytes=9000000");
 }

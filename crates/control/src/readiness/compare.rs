@@ -185,8 +185,10 @@ impl Pair<'_> {
                 continue;
             };
             let has_copy = self.scope.copies(topic) || self.scope.replication.is_external();
+            let is_compacted_copy = self.scope.copies(topic)
+                && found.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
             for difference in settings::differences(expected, found) {
-                let list = match is_harmful(&difference, has_copy) {
+                let list = match is_harmful(&difference, has_copy, is_compacted_copy) {
                     true if [self.active, self.standby]
                         .iter()
                         .any(|side| side.withholds(self.scope, topic, difference.key)) =>
@@ -290,7 +292,7 @@ fn is_same(one: Option<&Arc<Topic>>, other: Option<&Arc<Topic>>) -> bool {
 }
 
 /// Whether the standby would refuse or delete what the active cluster keeps.
-fn is_harmful(difference: &settings::Difference<'_>, has_copy: bool) -> bool {
+fn is_harmful(difference: &settings::Difference<'_>, has_copy: bool, is_compacted_copy: bool) -> bool {
     // −1 means no limit.
     let [found, expected] =
         [difference.found, difference.expected].map(|limit| limit.parse().unwrap_or(u64::MAX));
@@ -300,6 +302,10 @@ fn is_harmful(difference: &settings::Difference<'_>, has_copy: bool) -> bool {
         }
         "max.message.bytes" => found < expected,
         "retention.ms" | "retention.bytes" => has_copy && found < expected,
+        // Kafka has no unlimited value for these, so no standby could match one.
+        "min.compaction.lag.ms" | "delete.retention.ms" => {
+            is_compacted_copy && found < expected && expected != u64::MAX
+        }
         _ => false,
     }
 }

@@ -44,6 +44,8 @@ struct Survey {
     configured: BTreeMap<Arc<str>, (Now, Settings)>,
     /// Why the settings of a topic have not reached the standby in this round.
     unconfigured: BTreeMap<Arc<str>, Fault>,
+    /// Whether the standby has records of a former topic, as it has answered in this round.
+    former_topics: BTreeMap<Arc<str>, Result<bool, Fault>>,
     /// When the settings of each topic were last compared, with any outcome.
     compared: BTreeMap<Arc<str>, Now>,
     /// The last batches on the standby, as far as they were read together for this round.
@@ -89,6 +91,7 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         lanes,
         configured: BTreeMap::new(),
         unconfigured: BTreeMap::new(),
+        former_topics: BTreeMap::new(),
         compared: BTreeMap::new(),
         begun: Now::ZERO,
         settings_at: Now::ZERO,
@@ -199,7 +202,7 @@ impl Survey {
                 Err(fault) => link.give_back(key, Err(fault)),
             }
         }
-        (self.last_batches, self.originals, self.entries) = Default::default();
+        (self.last_batches, self.originals, self.entries, self.former_topics) = Default::default();
         self.store(changes).await;
         self.restore_topics().await;
     }

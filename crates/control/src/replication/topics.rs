@@ -100,6 +100,10 @@ impl Topics {
         write::create(&mut self.target, topic, [wanted, source.replicas], &ledger).await
     }
 
+    pub(super) async fn is_empty_on_standby(&mut self, topic: &Arc<str>) -> Result<bool, Fault> {
+        observe::is_empty(&mut self.target, topic).await
+    }
+
     /// Compares the settings of these topics, and changes those that differ. An error means that the copy must not begin.
     pub(super) async fn configure(
         &mut self,
@@ -174,7 +178,7 @@ impl Topics {
         &mut self,
         topic: &Arc<str>,
         before: Option<Ledger>,
-        Decision { ledger, active, standby }: &Decision,
+        Decision { ledger, active, standby, harmless }: &Decision,
         pass: &mut Pass,
     ) -> Result<(), Fault> {
         let view = self.link.view();
@@ -187,13 +191,14 @@ impl Topics {
             pass.ledgers.push(LedgerChange { topic: topic.clone(), before, after: ledger.clone() });
             pass.waiting.extend(needs_ledger.then(|| topic.clone()));
             if standby.adapts() {
+                write::alter(&mut self.target, topic, harmless).await?;
                 return Err(Fault::Transient("the topic's settings have to be stored first".into()));
             }
         } else if view.share.leads {
             // The copy does not depend on it, and the next comparison retries it.
             drop(write::alter(&mut self.source, topic, active).await);
         } else if standby.adapts() {
-            return Ok(());
+            return write::alter(&mut self.target, topic, harmless).await;
         }
         write::alter(&mut self.target, topic, standby).await
     }

@@ -2,7 +2,8 @@
 
 use super::{Found, Next, Survey, resume::Origin};
 use crate::replication::{commits, link::Fault};
-use pointsman_core::log::{OPEN, Places, Span};
+use pointsman_core::log::{Log, OPEN, Places, Span};
+use std::sync::Arc;
 
 pub(super) const SETS_TIMESTAMPS: &str =
     "a copy would get new timestamps: set message.timestamp.type to CreateTime, or exclude the topic";
@@ -35,13 +36,7 @@ impl Survey {
     }
 
     async fn check_unused(&mut self, Found { link, key, target, .. }: &Found<'_>) -> Result<(), Fault> {
-        let (view, ends) = (link.view(), &link.target.cluster.ends);
-        let has_records =
-            |index| ends.end(&key.0, index).map(|end| end > ends.start(&key.0, index).unwrap_or(0));
-        let is_former = view.topics.has_restarted(&key.0)
-            && view.logs.of(&key.0).is_none()
-            && (0..).map_while(has_records).any(|has| has);
-        if is_former && target.is_empty() {
+        if target.is_empty() && self.has_former_topic(&key.0).await? {
             return Err(link.target.transient("it has the former topic of this name"));
         }
         // A lane may have written there before it learnt that the topic was created again.
@@ -54,6 +49,22 @@ impl Survey {
             )));
         }
         Ok(())
+    }
+
+    /// Whether the standby has records of a former topic of this name. It is asked, because its polled ends may be older than those.
+    async fn has_former_topic(&mut self, topic: &Arc<str>) -> Result<bool, Fault> {
+        let (view, standby) = (self.link.view(), self.link.target.id);
+        let is_there = |log: &Log| log.places(standby).is_some() || log.end_on(standby).is_some();
+        let may_have =
+            view.topics.has_restarted(topic) && !view.logs.of(topic).unwrap_or_default().iter().any(is_there);
+        if !may_have {
+            return Ok(false);
+        } else if let Some(known) = self.former_topics.get(topic) {
+            return known.clone();
+        }
+        let has_records = self.topics.is_empty_on_standby(topic).await.map(|is_empty| !is_empty);
+        self.former_topics.insert(topic.clone(), has_records.clone());
+        has_records
     }
 
     /// In a replicated log no record gets another number, and no group goes back. So nothing of that may still be due.

@@ -4,7 +4,7 @@ use super::Survey;
 use crate::{
     kafka::Log,
     replication::{
-        link::Fault,
+        link::{Fault, Link},
         topics::{Reach, SETTINGS_ROUND, Settings},
     },
 };
@@ -20,12 +20,11 @@ impl Survey {
     /// Compares the topics of a round together, so that the state is stored once. `targets`: the offsets on the standby.
     pub(super) async fn configure_round(&mut self, targets: &BTreeMap<Log, Range<i64>>) {
         let (link, mut topics) = (&self.link, BTreeMap::new());
-        for (log @ (topic, _), offsets) in targets {
+        for (topic, _) in targets.keys() {
             if self.known_settings(topic, Now::ZERO).is_none() && link.topic_ids(topic).is_some() {
-                let reach = topics.entry(topic.clone()).or_insert_with(|| Reach::of(link, topic));
-                if offsets.is_empty() || link.log(log).end_on(link.target.id).is_some() {
-                    *reach = Reach::Both;
-                }
+                topics.entry(topic.clone()).or_insert_with(|| {
+                    if is_free(link, topic, targets) { Reach::Both } else { Reach::of(link, topic) }
+                });
             }
         }
         let wants = link.view().wants;
@@ -88,4 +87,15 @@ impl Survey {
             }
         }
     }
+}
+
+/// Whether each partition on the standby is known to be empty or part of the log. Other records may be the last copy of a former topic.
+fn is_free(link: &Link, topic: &Arc<str>, targets: &BTreeMap<Log, Range<i64>>) -> bool {
+    let count = link.target.cluster.topology.load().topics.get(topic).map(|topic| topic.partitions.len());
+    count.is_some_and(|count| {
+        (0..).take(count).map(|index| (topic.clone(), index)).all(|partition: Log| {
+            targets.get(&partition).is_some_and(Range::is_empty)
+                || link.log(&partition).end_on(link.target.id).is_some()
+        })
+    })
 }

@@ -8,11 +8,7 @@ pub(super) const RETENTION_BYTES: &str = "retention.bytes";
 pub(super) const TOMBSTONES_MS: &str = "delete.retention.ms";
 pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub(super) const SIZE_LIMITS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
-pub(super) const TIMESTAMP_LIMITS: [&str; 3] = [
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.difference.max.ms",
-];
+pub(super) const AHEAD_MS: &str = "message.timestamp.after.max.ms";
 
 /// Settings that decide which records a topic keeps. Releases without a ledger create a copy with overrides for all of them.
 pub(super) const ESSENTIAL: [&str; 8] = [
@@ -26,9 +22,16 @@ pub(super) const ESSENTIAL: [&str; 8] = [
     RETENTION_MS,
 ];
 
-/// Parts of the names of settings that belong to one cluster.
-const LOCAL: [&str; 5] =
-    ["throttled.replicas", "remote.", "local.retention.", "message.format.", "confluent."];
+/// Parts of the names of settings that belong to one cluster. A limit on the age of records would refuse late records after a failover.
+const LOCAL: [&str; 7] = [
+    "throttled.replicas",
+    "remote.",
+    "local.retention.",
+    "message.format.",
+    "confluent.",
+    "timestamp.before.",
+    "timestamp.difference.",
+];
 
 /// Whether a copy is wrong or loses records without this setting. Such settings depend on each other, so they are changed together.
 pub fn is_vital(name: &str) -> bool {
@@ -46,7 +49,7 @@ pub(super) fn stock(name: &str) -> Option<&'static str> {
         "compression.type" => "producer",
         TOMBSTONES_MS => "86400000",
         "max.message.bytes" => "1048588",
-        "message.timestamp.after.max.ms" => "3600000",
+        AHEAD_MS => "3600000",
         "message.timestamp.type" => "CreateTime",
         "min.compaction.lag.ms" => "0",
         RETENTION_BYTES => "-1",
@@ -76,10 +79,9 @@ pub(super) fn suffices(name: &str, value: &str, needed: &str) -> bool {
 
 /// Whether a higher number keeps, accepts or protects more.
 pub(super) fn is_limit(name: &str) -> bool {
-    [RETENTION_MS, RETENTION_BYTES, TOMBSTONES_MS, MIN_IN_SYNC].contains(&name)
+    [RETENTION_MS, RETENTION_BYTES, TOMBSTONES_MS, MIN_IN_SYNC, AHEAD_MS].contains(&name)
         || name.ends_with(".compaction.lag.ms")
         || SIZE_LIMITS.contains(&name)
-        || TIMESTAMP_LIMITS.contains(&name)
 }
 
 /// A negative number means no limit. A text that is no number compares only with itself.

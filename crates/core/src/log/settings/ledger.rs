@@ -138,7 +138,8 @@ impl Ledger {
     pub(super) fn learn(before: Option<&Self>, active: &Observed, standby: Option<&Observed>) -> Self {
         let before = before
             .filter(|known| !known.clusters.contains_key(&active.cluster) || known.role(active).is_some());
-        let mut ledger = before.cloned().unwrap_or_else(|| Self::first(active, standby));
+        let mut ledger = before.cloned().unwrap_or_else(|| Self::first(active));
+        [active].into_iter().chain(standby).for_each(|topic| ledger.discount_copied_defaults(topic));
         ledger.learn_active(active);
         if let Some(standby) = standby {
             ledger.learn_standby(standby, active);
@@ -146,17 +147,34 @@ impl Ledger {
         ledger
     }
 
-    /// At first the overrides of the active cluster are the intent, apart from those that look like copied defaults.
-    fn first(active: &Observed, standby: Option<&Observed>) -> Self {
-        let origin = standby.filter(|_| active.overrides_all_essentials());
+    /// At first the overrides of the active cluster are the intent.
+    fn first(active: &Observed) -> Self {
         let entries = active.values.iter().filter_map(|(name, value)| {
-            let own = value.own()?.to_owned();
-            let is_copied_default = ESSENTIAL.contains(&&**name)
-                && origin.and_then(|origin| origin.values.get(name)) == Some(&Value::Default(own.clone()));
-            let wanted = if is_copied_default { Wanted::Inherited(own) } else { Wanted::Intent(own) };
-            Some((name.clone(), Entry { wanted, on: BTreeMap::new() }))
+            Some((name.clone(), Entry { wanted: Wanted::Intent(value.own()?.into()), on: BTreeMap::new() }))
         });
         Self { active: active.cluster, clusters: BTreeMap::new(), settings: entries.collect() }
+    }
+
+    /// A release without a ledger copies defaults as overrides. Any cluster that is seen for the first time may be their origin.
+    fn discount_copied_defaults(&mut self, origin: &Observed) {
+        let is_overridden = |entry: &Entry| {
+            entry.wanted.intent().is_some()
+                || entry.on.get(&self.active).is_some_and(|seen| seen.own.is_some())
+        };
+        if self.clusters.contains_key(&origin.cluster)
+            || !ESSENTIAL.iter().all(|name| self.settings.get(*name).is_some_and(is_overridden))
+        {
+            return;
+        }
+        for name in ESSENTIAL {
+            let Entry { wanted, on } = self.entry(name);
+            if let Some(Value::Default(default)) = origin.values.get(name)
+                && wanted.intent() == Some(default.as_str())
+            {
+                *wanted = Wanted::Inherited(default.clone());
+                on.values_mut().for_each(|seen| seen.is_found |= seen.own.is_some());
+            }
+        }
     }
 
     fn learn_active(&mut self, active: &Observed) {
@@ -167,13 +185,22 @@ impl Ledger {
             if let (true, Wanted::Default(former)) = (has_switched, &entry.wanted) {
                 entry.wanted = Wanted::Inherited(former.clone());
             }
-            let has_changed = entry.on.entry(active.cluster).or_default().update(value, is_known);
+            let seen = entry.on.entry(active.cluster).or_default();
+            let before = seen.own.as_deref().or(value.broker_default()).or(entry.wanted.value());
+            let keeps_less =
+                before.is_some_and(|before| !catalog::is_harmless(name, before, value.effective()));
+            let has_changed = seen.update(value, is_known);
             // Tools remove the overrides that they do not know. That says nothing if it hits an adaptation.
             if has_changed && value.own().or(entry.wanted.intent()).is_some() {
                 entry.wanted = value.own().map_or(Entry::new(name).wanted, |own| Wanted::Intent(own.into()));
                 for cluster in &clusters {
-                    // The change may be older than the switch, and meant for a standby alone.
-                    entry.on.entry(*cluster).or_default().is_found = has_switched;
+                    let seen = entry.on.entry(*cluster).or_default();
+                    if has_switched {
+                        // The change may be older than the switch, and meant for a standby alone.
+                        seen.is_found = true;
+                    } else if keeps_less || *cluster == active.cluster {
+                        seen.is_found = false;
+                    }
                 }
             }
             entry.wanted.follow_default(name, value);

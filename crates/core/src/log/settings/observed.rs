@@ -1,6 +1,6 @@
 //! The settings of a topic as one cluster reports them.
 
-use super::catalog::{self, ESSENTIAL, TOMBSTONES_MS};
+use super::catalog::{self, TOMBSTONES_MS};
 use crate::log::ClusterId;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -59,11 +59,6 @@ impl Observed {
     /// The value that applies.
     pub fn effective(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(Value::effective)
-    }
-
-    /// Whether a release without a ledger may have created it as a copy.
-    pub(super) fn overrides_all_essentials(&self) -> bool {
-        ESSENTIAL.iter().all(|name| self.values.get(*name).and_then(Value::own).is_some())
     }
 }
 

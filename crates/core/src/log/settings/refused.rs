@@ -1,6 +1,6 @@
 //! Batches of a topic's history that its present settings refuse on a standby.
 
-use super::catalog::{CLEANUP_POLICY, SIZE_LIMITS, TIMESTAMP_LIMITS};
+use super::catalog::{AHEAD_MS, CLEANUP_POLICY, SIZE_LIMITS};
 
 const MESSAGE_TOO_LARGE: i16 = 10;
 const RECORD_LIST_TOO_LARGE: i16 = 18;
@@ -35,7 +35,7 @@ impl Refused {
     pub(super) fn needs(self, name: &str) -> Option<String> {
         match name {
             CLEANUP_POLICY if self.record => Some("delete".into()),
-            _ if self.timestamp && TIMESTAMP_LIMITS.contains(&name) => Some(i64::MAX.to_string()),
+            AHEAD_MS if self.timestamp => Some(i64::MAX.to_string()),
             _ => self.bytes.filter(|_| SIZE_LIMITS.contains(&name)).map(|bytes| bytes.to_string()),
         }
     }

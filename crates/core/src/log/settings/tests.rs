@@ -340,3 +340,49 @@ fn the_stored_form_has_no_new_field_and_a_stale_ledger_replaces_nothing() {
     assert_eq!(serde_json::to_value(&chain.stored).unwrap(), expected);
     assert!(!chain.stored.clone().replace_ledger(&"t".into(), None, &chain.ledger()));
 }
+
+#[test]
+fn only_a_change_that_keeps_less_shortens_a_found_value() {
+    for (change, outcome) in [(Some("2592000000"), "-1"), (None, "-1"), (Some("1000"), "1000")] {
+        let mut chain = Chain::stock();
+        chain.clusters[0].defaults.insert(RETENTION_MS.into(), "-1".into());
+        chain.clusters[1].set(RETENTION_MS, Some("604800000"));
+        chain.clusters[2].set(RETENTION_MS, Some("-1"));
+        chain.settle_on(1);
+
+        chain.clusters[1].set(RETENTION_MS, change);
+        chain.settle_on(1);
+
+        assert_eq!(chain.all(RETENTION_MS), [outcome, change.unwrap_or("604800000"), outcome]);
+    }
+}
+
+#[test]
+fn copied_defaults_are_no_intent_whichever_cluster_is_seen_first() {
+    for (first, active) in [(0, 1), (1, 1), (2, 1), (2, 0)] {
+        let mut chain = Chain { active: 1, ..Chain::stock() };
+        chain.clusters[0].defaults.insert(RETENTION_MS.into(), "-1".into());
+        for copy in [1, 2] {
+            chain.clusters[copy].overrides = chain.clusters[0].defaults.clone();
+        }
+
+        chain.compare(first);
+        chain.settle_on(active);
+
+        assert_eq!(chain.clusters.each_ref().map(|cluster| cluster.overrides.len()), [0, 8, 8]);
+    }
+}
+
+#[test]
+fn limits_on_the_age_of_records_stay_on_their_cluster() {
+    for name in ["message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"] {
+        let mut chain = Chain::stock();
+        chain.clusters.iter_mut().for_each(|cluster| cluster.defaults.extend(map(&[(name, "9000")])));
+        chain.settle_on(0);
+
+        chain.clusters[0].set(name, Some("1000"));
+        chain.settle_on(0);
+
+        assert_eq!(chain.all(name), ["1000", "9000", "9000"]);
+    }
+}

@@ -17,6 +17,8 @@ pub struct Decision {
     pub active: Verdicts,
     /// Empty if no standby was observed.
     pub standby: Verdicts,
+    /// The part of `standby` that needs neither a stored ledger nor the adaptations.
+    pub harmless: Verdicts,
 }
 
 /// The verdicts of one cluster by the name of the setting, without those that are [in step](Verdict::InStep).
@@ -67,9 +69,10 @@ pub fn decide(
             .filter(|_| is_kept && catalog::is_limit(name) && catalog::stock(name).is_some())
     };
     let floor = |name: &str| higher(name, kept(name), refused.needs(name).as_deref()).map(str::to_owned);
-    let standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
+    let of_standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
+    let harmless = standby.map(|standby| of_standby.harmless(standby)).unwrap_or_default();
     ledger.shrink();
-    Decision { ledger, active: of_active, standby }
+    Decision { ledger, active: of_active, standby: of_standby, harmless }
 }
 
 fn judge(ledger: &mut Ledger, topic: &Observed, floor: impl Fn(&str) -> Option<String>) -> Verdicts {
@@ -111,6 +114,16 @@ impl Verdicts {
     pub fn outcome<'a>(&'a self, topic: &'a Observed, name: &str) -> Option<&'a str> {
         let value = topic.values.get(name)?;
         self.0.get(name).and_then(Verdict::write).unwrap_or(value.own()).or(value.broker_default())
+    }
+
+    fn harmless(&self, topic: &Observed) -> Self {
+        let mut verdicts = self.0.clone();
+        verdicts.retain(|name, verdict| {
+            let change = topic.effective(name).zip(self.outcome(topic, name));
+            matches!(verdict, Verdict::Follow(_))
+                && change.is_some_and(|(before, after)| catalog::is_harmless(name, before, after))
+        });
+        Self(verdicts)
     }
 }
 
