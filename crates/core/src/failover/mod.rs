@@ -167,6 +167,8 @@ pub struct Machine {
     unready: Vec<(Arc<str>, Unready)>,
     /// See [`Machine::set_out_of_sync`].
     out_of_sync: Vec<Arc<str>>,
+    /// See [`Machine::set_source`].
+    source: Option<Arc<str>>,
     /// See [`Machine::set_full_topic`].
     full_topic: Option<Arc<str>>,
     phase: Phase,
@@ -258,6 +260,7 @@ impl Machine {
             seen: HashMap::new(),
             unready: Vec::new(),
             out_of_sync: Vec::new(),
+            source: None,
             full_topic: None,
             phase: Phase::Closed(None),
             parting: None,

@@ -24,13 +24,12 @@ impl Machine {
     }
 
     /// The cluster to activate while none is: the first that has quorum, once those before it are known to have none.
-    /// Without automatic failover only the first of the chain.
+    /// Without automatic failover only the first of the chain. The source of copies comes before all.
     pub(super) fn first_eligible(&self) -> Option<Arc<str>> {
         let candidates = if self.rules.automatic { self.chain.len() } else { 1 };
-        let decided = self
-            .chain
-            .iter()
-            .take(candidates)
+        let source = self.source.iter().filter(|source| self.chain.contains(source));
+        let decided = source
+            .chain(self.chain.iter().take(candidates))
             .find(|c| self.standing(c) != Standing::Lost && !self.out_of_sync.contains(c))?;
         (self.standing(decided) == Standing::Quorum).then(|| decided.clone())
     }
@@ -57,6 +56,11 @@ impl Machine {
     /// Sets the clusters that planned moves wait for. They may still be lost.
     pub fn set_unready(&mut self, clusters: Vec<(Arc<str>, Unready)>) {
         self.unready = clusters;
+    }
+
+    /// Sets the cluster that the standbys copy. Any other would take over as at a failover, without the last records.
+    pub fn set_source(&mut self, cluster: Option<Arc<str>>) {
+        self.source = cluster;
     }
 
     /// Sets the standbys that may lack acknowledged records. Only a planned or a forced switch goes there.

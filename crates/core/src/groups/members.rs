@@ -323,6 +323,13 @@ impl Members {
         *left = since.max(*left);
     }
 
+    /// Ends a recall above the `present` generation. That falls when a cluster that was taken in is left out again, and nobody could join any more.
+    pub fn limit_recall(&self, cluster: &str, present: u64) {
+        if let Some(left) = self.table().left.get_mut(cluster) {
+            *left = present.min(*left);
+        }
+    }
+
     /// Generation of the last switch from one cluster to another; 0: there was none.
     pub(crate) fn last_switch(&self) -> u64 {
         let table = self.table();

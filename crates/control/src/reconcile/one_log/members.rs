@@ -45,7 +45,18 @@ impl Chain {
             Some((name.clone(), why.or(is_behind.then_some(Unready::Copy))?))
         });
         self.machine.set_unready(unready.collect());
+        let logs = self.one_log.as_ref().filter(|_| self.wants_copies());
+        self.machine
+            .set_source(logs.and_then(|logs| self.clusters.iter().find(|name| logs.is_home(name))).cloned());
         self.note_out_of_sync();
+    }
+
+    fn limit_recall(&self) {
+        if let Some((active, clusters)) =
+            self.machine.active().zip(self.one_log.as_ref().and_then(ChainLogs::clusters))
+        {
+            self.handover.members.limit_recall(active, clusters.newest().max(self.machine.since()));
+        }
     }
 
     /// The cluster that a replicated chain must begin on. The first active one is the source of all copies, and standbys begin empty.
@@ -119,6 +130,7 @@ impl Reconciler {
             self.prepare_failover(at, now);
         }
         self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
+        self.chains[at].limit_recall();
         self.check_in_sync(at);
         self.run_copiers(at);
     }
