@@ -76,3 +76,12 @@ fn a_commit_is_copied_also_backwards_but_not_again_nor_over_a_newer_one() {
         [true, false, false]
     );
 }
+
+#[test]
+fn readers_of_a_replicated_log_do_not_wait_until_all_groups_have_joined() {
+    let mut clusters = Clusters::new(ClusterId(0), [STANDBY]);
+    clusters.take_in(ClusterId(0), 7);
+    let offset =
+        |text| log(text).read(Position::main(110), &clusters, |_| 0).section.map(|section| section.offset);
+    assert_eq!([offset(REJOINED), offset("100:0:0:10;500:0:10:")], [Some(10), None]);
+}

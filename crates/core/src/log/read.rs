@@ -39,7 +39,12 @@ impl Log {
             if clusters.is_live(span.cluster) {
                 // To a position below the start in the open span the cluster answers OFFSET_OUT_OF_RANGE, as without Pointsman.
                 let from = if span.end == OPEN && !enters { offset } else { offset.max(start(span.cluster)) };
-                if from < span.end && enters && clusters.waits_for_groups(span.cluster) {
+                // In a replicated log no group has passed over records, so none has to go back first.
+                if from < span.end
+                    && enters
+                    && clusters.waits_for_groups(span.cluster)
+                    && !self.is_replicated()
+                {
                     break;
                 }
                 if from < span.end {
