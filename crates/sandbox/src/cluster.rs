@@ -8,6 +8,7 @@ use crate::{
     tls::server_tls,
     world::{Partition, Shared, Topic, World},
 };
+use bytes::Bytes;
 use rustls::ServerConfig;
 use std::{
     collections::BTreeMap,
@@ -318,16 +319,38 @@ impl Cluster {
         })
     }
 
-    /// Compacts all replicas of a topic once, whatever its settings. Nothing else ever does.
+    /// Compacts all replicas of a topic once, whatever its settings. Tombstones stay. No broker compacts by itself.
     pub fn compact(&self, topic: &str) {
+        self.compact_before(topic, i64::MIN);
+    }
+
+    /// Like [`compact`](Self::compact), and removes the tombstones with an earlier timestamp.
+    pub fn compact_before(&self, topic: &str, horizon: i64) {
         self.shared.change(|world| {
             let id = world.image.topics.get(topic).map(|topic| topic.id);
             for ((of, _), log) in world.brokers.iter_mut().flat_map(|broker| &mut broker.logs) {
                 if Some(*of) == id {
-                    log.compact();
+                    log.compact(horizon);
                 }
             }
         });
+    }
+
+    /// The batches of each replica of a topic, also on brokers that are down.
+    pub fn batches(&self, topic: &str) -> Vec<Bytes> {
+        self.replicas(topic, |log| log.read(log.start(), log.end(), usize::MAX, true).unwrap_or_default())
+    }
+
+    /// A number that grows whenever a Fetch finds records of a topic.
+    pub fn fetches(&self, topic: &str) -> usize {
+        self.replicas(topic, |log| log.fetches).into_iter().sum()
+    }
+
+    fn replicas<T>(&self, topic: &str, look: impl Fn(&ReplicaLog) -> T) -> Vec<T> {
+        let world = self.shared.lock();
+        let id = world.image.topics.get(topic).map(|topic| topic.id);
+        let logs = world.brokers.iter().flat_map(|broker| &broker.logs);
+        logs.filter(|((of, _), _)| Some(*of) == id).map(|(_, log)| look(log)).collect()
     }
 
     /// The broker that leads a partition, by its index.

@@ -1,6 +1,6 @@
 //! One pass of a log cleaner, when a test asks for it. It leaves gaps between batches and within them, as Kafka's does.
 //!
-//! Tombstones and the last batch stay. Compressed batches and those of transactions are not opened, so they stay too, and replace nothing.
+//! The last batch stays. Compressed batches and those of transactions are not opened, so they stay too, and replace nothing.
 
 use super::{Batch, ReplicaLog, batch::varint};
 use bytes::Bytes;
@@ -14,13 +14,14 @@ const CODEC: i16 = 7;
 struct Record {
     offset: i64,
     key: Option<Bytes>,
+    is_tombstone: bool,
     /// With its length.
     bytes: Bytes,
 }
 
 impl ReplicaLog {
-    /// Removes the records that a later one with the same key replaces.
-    pub(crate) fn compact(&mut self) {
+    /// Removes the records that a later one with the same key replaces, and the tombstones of batches before this timestamp.
+    pub(crate) fn compact(&mut self, horizon: i64) {
         let active = self.batches.pop_back();
         let all = self.batches.iter().filter_map(records).flatten();
         let latest: HashMap<Bytes, i64> =
@@ -28,6 +29,7 @@ impl ReplicaLog {
         self.batches.retain_mut(|batch| {
             let Some(mut kept) = records(batch) else { return true };
             kept.retain(|record| record.key.as_ref().is_none_or(|key| latest[key] == record.offset));
+            kept.retain(|record| !record.is_tombstone || batch.max_timestamp >= horizon);
             rewrite(batch, &kept);
             !kept.is_empty()
         });
@@ -58,8 +60,9 @@ fn records(batch: &Batch) -> Option<Vec<Record>> {
         varint(&mut fields)?;
         let offset = batch.base + varint(&mut fields)?;
         let key = usize::try_from(varint(&mut fields)?).ok().and_then(|length| fields.get(..length));
+        let is_tombstone = varint(&mut &fields[key.map_or(0, <[u8]>::len)..])? < 0;
         let bytes = batch.bytes.slice(begin..batch.bytes.len() - after.len());
-        found.push(Record { offset, key: key.map(Bytes::copy_from_slice), bytes });
+        found.push(Record { offset, key: key.map(Bytes::copy_from_slice), is_tombstone, bytes });
         rest = after;
     }
     Some(found)

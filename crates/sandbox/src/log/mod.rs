@@ -29,6 +29,8 @@ pub(crate) struct ReplicaLog {
     /// Each leader epoch with the offset of its first record, ascending.
     epochs: Vec<(i32, i64)>,
     producers: Producers,
+    /// How many Fetch requests have found records here.
+    pub(crate) fetches: usize,
 }
 
 /// Where a batch went.
