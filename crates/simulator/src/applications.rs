@@ -2,6 +2,8 @@
 
 mod transactions;
 
+pub(crate) use transactions::error_code;
+
 use crate::{log, machine::Machine, setup::Setup, sys};
 use bytes::Bytes;
 use pointsman_sandbox::client::{
@@ -9,11 +11,12 @@ use pointsman_sandbox::client::{
     batch::Record,
 };
 use pointsman_testkit::{
-    judge::{self, Day, Outcome, Read, Reader, Write, Writer},
+    judge::{self, Day, Group, Outcome, Read, Reader, Write, Writer},
     rng::Rng,
 };
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    collections::HashSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 use tokio::{
@@ -33,10 +36,18 @@ const LARGE_RECORD: usize = 300_000;
 const FETCH_WAIT: Duration = Duration::from_secs(2);
 /// How many latencies a burst of records lasts.
 const BURST: u32 = 60;
+/// The name of the header with a record's id.
+const ID: &str = "@id";
 
 pub(crate) struct Applications {
     setup: Setup,
     day: SharedDay,
+    /// Those of the day's topics.
+    names: Vec<String>,
+    /// The records of the table whose keys its writer writes next.
+    rewrites: Arc<Mutex<Vec<Write>>>,
+    /// The transactional producer ignores the answer to its next commit.
+    loses_answer: Arc<AtomicBool>,
     pace: watch::Sender<Pace>,
     /// The records in flight.
     deliveries: TaskTracker,
@@ -73,10 +84,16 @@ struct Notes {
 
 impl Applications {
     pub(crate) fn new(setup: &Setup, delay: Duration) -> Self {
-        let day = SharedDay(Arc::new(Mutex::new(Day { delay, ..Day::default() })));
+        // A member learns of an event with its next heartbeat or Fetch, and then joins its group.
+        let settling = delay + setup.scaled(Duration::from_secs(6)) + setup.rebalance_delay * 2;
+        let day =
+            SharedDay(Arc::new(Mutex::new(Day { delay, settling, is_virtual: true, ..Day::default() })));
         Self {
             setup: setup.clone(),
             day,
+            names: Vec::new(),
+            rewrites: Arc::default(),
+            loses_answer: Arc::default(),
             pace: watch::Sender::new(Pace::BurstUntil(Duration::ZERO)),
             deliveries: TaskTracker::new(),
         }
@@ -86,14 +103,16 @@ impl Applications {
         self.day.lock()
     }
 
-    pub(crate) fn add_topic(&self, name: &str, partitions: u16, is_table: bool) -> Topic {
+    pub(crate) fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    /// Its clients can feel the recent events of the topic before it.
+    pub(crate) fn add_topic(&mut self, name: &str, partitions: u16, is_table: bool) -> Topic {
+        self.names.push(name.to_owned());
         let topics = &mut self.day().topics;
-        topics.push(judge::Topic {
-            is_table,
-            strands_records: self.setup.strands_records(),
-            is_replicated: self.setup.is_replicated || self.setup.turns_replication_on,
-            ..judge::Topic::default()
-        });
+        let incidents = topics.last().map(|last| last.incidents.clone()).unwrap_or_default();
+        topics.push(judge::Topic { is_table, incidents, ..judge::Topic::default() });
         Topic { name: name.to_owned(), partitions, is_table, index: topics.len() - 1 }
     }
 
@@ -104,20 +123,26 @@ impl Applications {
         let config = ProducerConfig::new(client(self.setup.bootstrap(), &name), &topic.name);
         writers.push(Writer { name: name.clone(), is_idempotent: true, ..Writer::default() });
         let (topic, mut pace, deliveries) = (topic.clone(), self.pace.subscribe(), self.deliveries.clone());
-        let latency = self.setup.latency;
+        let (latency, rewrites) = (self.setup.latency, topic.is_table.then(|| self.rewrites.clone()));
         let large_percent = if self.setup.has_large_records && !topic.is_table { 3 } else { 0 };
         machine.spawn(WRITERS, async move {
             let producer = Producer::start(config);
             for number in 0.. {
                 let current = *pace.wait_for(|pace| *pace != Pace::Stopped).await.expect("the day goes on");
-                let write = topic.write(&name, number);
+                let former = rewrites.as_ref().and_then(|rewrites| lock(rewrites).pop());
+                let (mut write, is_rewrite) = (topic.write(&name, number), former.is_some());
+                if let Some(former) = former {
+                    (write.key, write.partition) = (former.key, former.partition);
+                }
                 let record = record(&write, if rng.chance(large_percent) { LARGE_RECORD } else { 8 });
                 let partition = write.partition.cast_signed();
-                notes.writer(|writer| writer.writes.push(write));
+                let index = notes.add(write);
                 let delivery = producer.queue(partition, record).await.expect("the producer runs");
-                deliveries.spawn(notes.clone().await_delivery(delivery, number));
+                deliveries.spawn(notes.clone().await_delivery(delivery, index));
                 let is_burst = matches!(current, Pace::BurstUntil(end) if sys::now() < end);
-                let gap = if is_burst {
+                let gap = if is_rewrite {
+                    latency * 2
+                } else if is_burst {
                     latency * u32::try_from(rng.below(16)).unwrap_or(0)
                 } else {
                     rng.ms(0, 2_000)
@@ -136,7 +161,12 @@ impl Applications {
         let (started, partitions, strands) =
             (sys::now(), topic.partitions.into(), self.setup.strands_records());
         let starts_at_end = strands && notes.client > 0;
+        let group = if members == 0 { "" } else { &name };
+        let defaults = ConsumerConfig::new(client(self.setup.bootstrap(), &name), group, &topic.name);
+        let [commit_interval, session_timeout] =
+            [defaults.commit_interval, defaults.session_timeout].map(|time| self.setup.scaled(time));
         readers.push(Reader {
+            group: (members > 0).then_some(Group { commit_interval, session_timeout }),
             name: name.clone(),
             started,
             starts_at_end,
@@ -144,16 +174,14 @@ impl Applications {
             commits: (members > 0 && !strands).then(Vec::new),
             ..Reader::default()
         });
-        let group = if members == 0 { "" } else { &name };
-        let defaults = ConsumerConfig::new(client(self.setup.bootstrap(), &name), group, &topic.name);
         let (commits, committed) = mpsc::unbounded_channel();
         machine.spawn(READERS, notes.clone().note_commits(committed));
         let config = ConsumerConfig {
             commits: Some(commits),
-            session_timeout: self.setup.scaled(defaults.session_timeout),
+            session_timeout,
             rebalance_timeout: self.setup.scaled(defaults.rebalance_timeout),
             heartbeat_interval: self.setup.scaled(defaults.heartbeat_interval),
-            commit_interval: self.setup.scaled(defaults.commit_interval),
+            commit_interval,
             max_wait: if self.setup.is_long { FETCH_WAIT } else { FETCH_WAIT / 2 },
             // Without one log, any other client reads at the offsets of the former cluster until it rejoins.
             validates: strands || (notes.topic + notes.client).is_multiple_of(2),
@@ -168,6 +196,31 @@ impl Applications {
                 notes.consume(consumer, strands).await;
             });
         }
+    }
+
+    /// Lets the writer of the table give new values to the keys whose last one had no copy at the last loss.
+    pub(crate) fn rewrite_uncopied(&self, table: &Topic) {
+        let judge::Topic { writers, copies, .. } = &self.day().topics[table.index];
+        let Some((writer, copied)) = writers.first().zip(copies.last()) else { return };
+        let mut keys = HashSet::new();
+        let last = writer.writes.iter().rev().filter(|write| keys.insert(&write.key));
+        let uncopied = last.filter(|write| write.sent < copied.at && !copied.ids.contains(&write.id));
+        *lock(&self.rewrites) = uncopied.cloned().collect();
+        self.pace.send_modify(|_| ());
+    }
+
+    /// A record of now with a key of its own, which may be in partition 0 or not.
+    pub(crate) fn unanswered_record(&self, topic: &Topic) -> Record {
+        let id = format!("unanswered#{}", sys::now().as_micros());
+        let write = Write { key: id.clone(), id, sent: sys::now(), ..Write::default() };
+        let record = record(&write, 8);
+        self.day().topics[topic.index].writers[0].writes.push(write);
+        record
+    }
+
+    /// The first record of a topic once more.
+    pub(crate) fn first_record(&self, topic: &Topic) -> Record {
+        record(&self.day().topics[topic.index].writers[0].writes[0], 8)
     }
 
     /// From now on each writer needs another acknowledgement.
@@ -223,8 +276,23 @@ pub(crate) fn client(bootstrap: Vec<String>, name: &str) -> ClientConfig {
 /// The id is a header, because a tombstone has no value.
 fn record(write: &Write, size: usize) -> Record {
     let value = (!write.is_tombstone).then(|| Bytes::from(vec![0; size]));
-    let headers = vec![("id".to_owned(), Some(write.id.clone().into()))];
+    let headers = vec![(ID.to_owned(), Some(write.id.clone().into()))];
     Record { headers, ..Record::now(Some(write.key.clone().into()), value) }
+}
+
+/// The id in the key, value and headers of a record. It is the value of the last header, behind one byte with its length.
+pub(crate) fn id_in(content: &[u8]) -> Option<String> {
+    let name = content.windows(ID.len()).rposition(|bytes| bytes == ID.as_bytes())?;
+    Some(String::from_utf8_lossy(content.get(name + ID.len() + 1..)?).into_owned())
+}
+
+fn id_of(record: &Record) -> String {
+    let id = record.headers.first().and_then(|(_, id)| id.as_deref());
+    String::from_utf8_lossy(id.unwrap_or_default()).into_owned()
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Topic {
@@ -236,6 +304,7 @@ impl Topic {
             key: format!("{writer}/{key}"),
             is_tombstone: self.is_table && number.is_multiple_of(5),
             partition: u32::try_from(key % usize::from(self.partitions)).unwrap_or(0),
+            sent: sys::now(),
             ..Write::default()
         }
     }
@@ -243,13 +312,20 @@ impl Topic {
 
 impl SharedDay {
     fn lock(&self) -> MutexGuard<'_, Day> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 
 impl Notes {
     fn writer(&self, note: impl FnOnce(&mut Writer)) {
         note(&mut self.day.lock().topics[self.topic].writers[self.client]);
+    }
+
+    /// Returns its index.
+    fn add(&self, write: Write) -> usize {
+        let writes = &mut self.day.lock().topics[self.topic].writers[self.client].writes;
+        writes.push(write);
+        writes.len() - 1
     }
 
     async fn await_delivery(self, delivery: Delivery, number: usize) {
@@ -262,6 +338,7 @@ impl Notes {
                     acked.partition,
                     acked.offset
                 );
+                writer.writes[number].offset = acked.offset.try_into().ok();
                 writer.writes[number].outcome = Outcome::Acknowledged(sys::now());
             }
             Err(why) => writer.errors.push(error(&why, matches!(why, ProduceError::Refused(_)))),
@@ -285,13 +362,13 @@ impl Notes {
             let reader = &mut self.day.lock().topics[self.topic].readers[self.client];
             match event {
                 Event::Records { partition, records } => reader.reads.extend(records.iter().map(|stored| {
-                    let id =
-                        stored.record.headers.first().and_then(|(_, id)| id.as_deref()).unwrap_or_default();
-                    let id = String::from_utf8_lossy(id).into_owned();
+                    let id = id_of(&stored.record);
                     tracing::debug!("{} reads {id} at {partition}/{}", reader.name, stored.offset);
-                    let epoch = if has_own_offsets { i64::from(stored.leader_epoch) << 32 } else { 0 };
-                    let offset = (epoch + stored.offset).cast_unsigned();
-                    Read { at: sys::now(), id, partition: partition.cast_unsigned(), offset }
+                    let (epoch, offset) = (
+                        if has_own_offsets { stored.leader_epoch } else { 0 },
+                        stored.offset.cast_unsigned(),
+                    );
+                    Read { at: sys::now(), id, partition: partition.cast_unsigned(), offset, epoch }
                 })),
                 Event::Error(why) => reader.errors.push(error(&why, true)),
                 Event::Assigned(partitions) => log::note(&format!("{} has {partitions:?}", reader.name)),

@@ -8,8 +8,8 @@ use std::{
 };
 use tracing::Level;
 
-/// Pointsman cannot use a response, a client cannot, or a task has panicked. Clients reconnect and hide these.
-const FAULTS: [&str; 3] = ["bad_response", "unexpected answer of", "panicked"];
+/// A log is unsound, Pointsman cannot use a response, a client cannot, or a task has panicked. Clients reconnect and hide these.
+const FAULTS: [&str; 4] = ["breaks an invariant", "bad_response", "unexpected answer of", "panicked"];
 
 static LOG: Mutex<Log> = Mutex::new(Log { process: String::new(), is_shown: false, faults: Vec::new() });
 

@@ -34,6 +34,8 @@ struct Process {
     /// It has work, and `due` includes the latency.
     is_woken: bool,
     frozen_until: Duration,
+    /// Its blocking thread gets no turn.
+    is_disk_stalled: bool,
 }
 
 /// The result of a task, once it has ended.
@@ -75,6 +77,13 @@ impl Machine {
         }
     }
 
+    /// From now on no write of a process to a file ends.
+    pub(crate) fn stall_disk(&mut self, process: &str) {
+        if let Some(process) = self.processes.get_mut(process) {
+            process.is_disk_stalled = true;
+        }
+    }
+
     /// Drops all tasks of a process, which closes its sockets.
     pub(crate) fn kill(&mut self, name: &str) {
         if let Some(Process { runtime, blocking, .. }) = self.processes.remove(name) {
@@ -94,7 +103,8 @@ impl Machine {
     fn next_turn(&mut self, deadline: Duration) -> bool {
         let readable = sys::network::readable(self.processes.values().map(|process| process.epoll));
         for (process, is_readable) in self.processes.values_mut().zip(readable) {
-            if !process.is_woken && (is_readable || process.blocking.has_work()) {
+            if !process.is_woken && (is_readable || (process.blocking.has_work() && !process.is_disk_stalled))
+            {
                 process.is_woken = true;
                 process.due = process.due.min(sys::now() + draw_latency(&mut self.rng, self.latency));
             }
@@ -144,11 +154,21 @@ impl Process {
             .on_thread_stop(move || stopped.on_stop())
             .build()
             .expect("descriptors for a runtime");
-        Self { runtime, blocking, epoll: -1, due: sys::now(), is_woken: true, frozen_until: Duration::ZERO }
+        Self {
+            runtime,
+            blocking,
+            epoll: -1,
+            due: sys::now(),
+            is_woken: true,
+            frozen_until: Duration::ZERO,
+            is_disk_stalled: false,
+        }
     }
 
     fn take_turn(&mut self) {
-        self.blocking.run();
+        if !self.is_disk_stalled {
+            self.blocking.run();
+        }
         let idle = poll_fn(|context| sys::take_idle(context.waker()).map_or(Poll::Pending, Poll::Ready));
         let idle = self.runtime.block_on(idle);
         (self.epoll, self.is_woken) = (idle.epoll, false);

@@ -4,6 +4,7 @@
 //! read. [`sys`] and [`machine`] make the same seed give the same history.
 
 mod applications;
+mod cases;
 mod etcd;
 mod family;
 mod http;
@@ -20,8 +21,8 @@ mod stage;
 mod synchronous;
 mod sys;
 
-use clap::Parser;
-use pointsman_core::log::synchronous::Rule;
+use clap::{Parser, builder::PossibleValuesParser};
+use pointsman_core::log::Rule;
 use seed::Manner;
 use std::{
     collections::BTreeMap,
@@ -52,7 +53,10 @@ struct Options {
     /// Let the instances of a fleet serve without a permit. Seeds with partitions must then fail.
     #[arg(long)]
     without_permit: bool,
-    /// Switch off a rule of synchronous replication. Seeds from 4000000 on must then fail.
+    /// Play this day, and let the seeds draw only its details.
+    #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(cases::all().map(|case| case.name)))]
+    case: Option<String>,
+    /// Switch off a rule of replication. Some seeds with that kind of replication must then fail.
     #[arg(long, value_name = "RULE", value_parser = Rule::ALL.map(|(name, _)| name))]
     without: Option<String>,
 }
@@ -71,6 +75,7 @@ fn main() -> io::Result<ExitCode> {
     let manner = Manner {
         shown: options.log,
         ignores_permit: options.without_permit,
+        case: cases::all().find(|case| Some(case.name) == options.case.as_deref()),
         reports_all: options.seed.is_some(),
     };
     let passed = match options.seed {

@@ -1,17 +1,21 @@
 //! What the operator does. Only the admin API and Kafka's protocol are used, and a refused command is repeated.
 
 use crate::{
-    applications::{Topic, client},
+    applications::{Topic, client, error_code},
     http, log,
     machine::Task,
-    setup,
+    setup::{self, Synchronous},
     stage::{PATIENCE, Stage},
     sys,
 };
-use pointsman_sandbox::client::{ClientError, connection::Connection};
-use pointsman_wire::{Struct, Value as Field};
+use pointsman_sandbox::client::{
+    ClientError,
+    batch::{Record, Stamp, encode},
+    connection::Connection,
+};
+use pointsman_wire::{ApiKey, Struct, Value as Field};
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 const PROCESS: &str = "operator";
 const POLL: Duration = Duration::from_millis(400);
@@ -56,11 +60,71 @@ impl Stage {
         self.poll(|stage| stage.agreed_active(chain))
     }
 
-    /// Waits until another cluster is active.
-    pub(crate) fn await_leaving(&mut self, chain: usize, old: &str) -> Result<(), String> {
-        self.poll(|stage| {
-            if stage.agreed_active(chain)? == old { Err(format!("{old} is still active")) } else { Ok(()) }
+    /// A command is answered before its switch. Returns the active cluster when that is done or cancelled.
+    pub(crate) fn await_switch(&mut self, chain: usize) -> Result<&'static str, String> {
+        self.poll(|stage| match &stage.chain_status(0, chain)?["switching_to"] {
+            Value::Null => stage.agreed_active(chain),
+            waiting => Err(format!("the switch waits: {waiting}")),
         })
+    }
+
+    /// The active cluster of each chain.
+    pub(crate) fn actives(&mut self) -> Result<Vec<&'static str>, String> {
+        (0..self.setup.chains.len()).map(|chain| self.active(chain)).collect()
+    }
+
+    /// Waits until another cluster is active. Returns false if none may take over, because no standby is in sync.
+    pub(crate) fn await_leaving(&mut self, chain: usize, old: &str) -> Result<bool, String> {
+        let must_be_in_sync = self.setup.synchronous == Some(Synchronous::Clean);
+        self.poll(|stage| match stage.agreed_active(chain) {
+            Ok(active) if active == old => Err(format!("{old} is still active")),
+            Err(_) if must_be_in_sync && is_closed(&stage.chain_status(0, chain)?) => Ok(false),
+            agreed => agreed.map(|_| true),
+        })
+    }
+
+    /// Waits until Pointsman says that every copy follows, and that a synchronous chain is protected. The judge checks that.
+    pub(crate) fn await_ready(&mut self) -> Result<(), String> {
+        self.poll(|stage| {
+            let (report, status) = (stage.get(0, REPLICATION)?, stage.get(0, "/v1/status")?);
+            let mut topics = items(&report["standbys"]).flat_map(|standby| items(&standby["topics"]));
+            if let Some(topic) = topics.find(|topic| topic["state"] != "following") {
+                Err(format!("the copy of {} is {}: {}", topic["topic"], topic["state"], topic["reason"]))
+            } else if items(&report["standbys"]).any(|standby| standby["commits_age_seconds"].is_null()) {
+                Err("the commits are not copied".into())
+            } else if chains(&status).any(|chain| chain["one_log"]["synchronous"]["protected"] == false) {
+                Err("a chain is not protected".into())
+            } else {
+                Ok(())
+            }
+        })
+    }
+
+    /// The times of a chain's automatic failbacks, also of cancelled ones.
+    pub(crate) fn failbacks(&mut self, chain: usize) -> Result<Vec<Range<Duration>>, String> {
+        let status = self.poll(|stage| stage.chain_status(0, chain))?;
+        let planned = items(&status["switches"])
+            .filter(|switch| switch["cause"] == "failback" || switch["cause"] == "behind");
+        let times = planned
+            .filter_map(|switch| Duration::from_millis(switch["at_ms"].as_u64()?).checked_sub(sys::EPOCH));
+        Ok(times.map(|at| at.saturating_sub(self.setup.latency * 40)..at).collect())
+    }
+
+    /// Sends a record for partition 0 to each of these servers until one takes it.
+    pub(crate) fn write_at(&mut self, servers: Vec<String>, topic: String, record: Record) {
+        let batch = encode(&[record], Stamp::NONE);
+        let partition = Struct::new().with("Index", 0).with("Records", batch);
+        let topic = Struct::new().with("Name", topic).with("PartitionData", vec![partition]);
+        let request = Struct::new().with("Acks", -1).with("TimeoutMs", 30_000).with("TopicData", vec![topic]);
+        self.machine.spawn(PROCESS, async move {
+            for server in &servers {
+                let connection = Connection::open(server, &client(servers.clone(), PROCESS)).await?;
+                if error_code(&connection.call(ApiKey::PRODUCE.0, 9, &request).await?).is_none() {
+                    break;
+                }
+            }
+            Ok::<_, ClientError>(())
+        });
     }
 
     /// Waits until every cluster has quorum, and none is left out.
@@ -145,7 +209,7 @@ impl Stage {
 
     /// Gives a topic its number of partitions: on the standbys directly, and then at the applications' address.
     pub(crate) fn grow(&mut self, chain: usize, topic: &Topic) -> Result<(), String> {
-        let (active, real) = (self.active(chain)?, format!("{}{}", self.setup.prefix, topic.name));
+        let (active, real) = (self.active(chain)?, self.real(&topic.name));
         for standby in self.setup.chains[chain].iter().filter(|cluster| **cluster != active) {
             self.grow_at(&format!("127.0.0.1:{}", self.setup.ports(standby)[0]), &real, topic.partitions)?;
         }
@@ -177,12 +241,16 @@ impl Stage {
     fn agreed_active(&mut self, chain: usize) -> Result<&'static str, String> {
         let mut clusters = self.setup.chains[chain].to_vec();
         for instance in 0..self.setup.instances {
-            let status = self.get(instance, "/v1/status")?;
-            let preferred = self.setup.shown(self.setup.chains[chain][0]);
-            let own = chains(&status).find(|of| of["chain"][0] == preferred);
-            clusters.retain(|cluster| own.is_some_and(|own| own["active"] == self.setup.shown(cluster)));
+            let status = self.chain_status(instance, chain)?;
+            clusters.retain(|cluster| status["active"] == self.setup.shown(cluster));
         }
         clusters.pop().ok_or_else(|| "no cluster is active on all instances".into())
+    }
+
+    fn chain_status(&mut self, instance: usize, chain: usize) -> Result<Value, String> {
+        let (status, preferred) =
+            (self.get(instance, "/v1/status")?, self.setup.shown(self.setup.chains[chain][0]));
+        Ok(chains(&status).find(|of| of["chain"][0] == preferred).cloned().unwrap_or_default())
     }
 
     fn begin(&mut self, path: &str, body: Value) -> Command {
@@ -217,6 +285,13 @@ async fn create_partitions(address: String, topic: String, count: u16) -> Result
     let request = Struct::new().with("Topics", vec![topic]).with("TimeoutMs", 10_000);
     let answer = connection.call(CREATE_PARTITIONS, 3, &request).await?;
     Ok(answer.structs("Results").next().map_or(-1, |result| result.i16("ErrorCode")))
+}
+
+/// Whether a synchronous chain waits for its lost cluster.
+pub(crate) fn is_closed(chain: &Value) -> bool {
+    chain["active"].is_null()
+        && chain["switches"][0]["to"].is_null()
+        && chain["one_log"]["synchronous"]["protected"] == false
 }
 
 fn chains(status: &Value) -> impl Iterator<Item = &Value> {

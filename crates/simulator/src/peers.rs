@@ -46,7 +46,10 @@ impl Trial {
             .iter()
             .enumerate()
             .try_for_each(|(chain, topic)| stage.create_topic(chain, topic, 1, false))?;
-        let witnesses = topics.iter().map(|topic| Witnesses::new(topic, PACE)).collect();
+        let witnesses = topics
+            .iter()
+            .map(|topic| Witnesses::new(topic, PACE, stage.setup.synchronous.is_some()))
+            .collect();
         let trial = Self { witnesses, has_newcomer: false, scenes: Vec::new() };
         (0..=NEWCOMER).for_each(|number| trial.add_witness(stage, number));
         Ok(trial)
@@ -59,7 +62,7 @@ impl Trial {
         self.episode(stage, chain, stage.setup.chains[chain][0])?;
         if stage.rng.chance(5) {
             let active = stage.active(chain)?;
-            let command = stage.begin_switch(chain, standby(&stage.setup, chain, active));
+            let command = stage.begin_switch(chain, stage.setup.standby(chain, active));
             stage.complete(command).map_err(|why| format!("no switch after the repair: {why}"))?;
             self.await_served(stage, PATIENCE)?;
         }
@@ -89,7 +92,7 @@ impl Trial {
             }
             log::note(&format!("episode: {action}"));
             self.has_newcomer |= *action == Action::Start(NEWCOMER);
-            stage.act(action, (chain, standby(&stage.setup, chain, active)))?;
+            stage.act(action, (chain, stage.setup.standby(chain, active)))?;
         }
         stage.machine.run_for((begun + episode.length).saturating_sub(sys::now()));
         let must_serve =
@@ -170,8 +173,4 @@ impl Trial {
             stage.machine.spawn(PROCESS, witnesses.clone().write(number, setup::first_slot(number.into())));
         }
     }
-}
-
-fn standby(setup: &Setup, chain: usize, active: &str) -> &'static str {
-    setup.chains[chain][usize::from(setup.chains[chain][0] == active)]
 }

@@ -1,19 +1,23 @@
 //! What a seed draws next: the events of the day, and the faults that strike during them.
 
-use crate::setup::Setup;
+use crate::{
+    applications::READERS,
+    setup::{Setup, TOMBSTONES},
+};
 use pointsman_testkit::rng::Rng;
 use std::time::Duration;
 
 /// The longest [`Fault::Stall`]. It is too short to look like an outage.
 pub(crate) const STALL_MS: usize = 700;
-/// The numbers of events that a short day draws from. A lost cluster returns even after the last one.
-const SHORT_DAYS: [usize; 16] = [1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 3, 4];
+pub(crate) const SWITCH: Event = Event::Switch { chain: 0, strays: false };
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
     pub(crate) event: Event,
     /// It strikes this long after the event has begun.
     pub(crate) fault: Option<(Duration, Fault)>,
+    /// The standbys refuse copies for this time, from just before the event.
+    pub(crate) lag: Option<Duration>,
     /// The time until the next step.
     pub(crate) pause: Duration,
 }
@@ -22,13 +26,18 @@ pub(crate) struct Step {
 pub(crate) enum Event {
     /// Nothing but the fault.
     Quiet,
+    /// With `strays` the network delivers a write to the old cluster afterwards.
     Switch {
         chain: usize,
+        strays: bool,
     },
-    /// The active cluster is killed, or stops answering.
+    /// The active cluster fails.
     Lose {
         chain: usize,
-        hangs: bool,
+        ending: Ending,
+    },
+    LoseStandby {
+        chain: usize,
     },
     Return,
     /// The topic `orders` moves to the other chain.
@@ -36,14 +45,48 @@ pub(crate) enum Event {
     /// A group of `orders` is reset to the beginning.
     Reset,
     Create,
+    /// A new group starts.
+    Join,
     /// The newest topic gets another partition.
     Grow,
     /// All instances restart with `replication: asynchronous`.
     Replicate,
+    /// All instances restart with `orders` in `copy.exclude`.
+    Exclude,
+    /// A process stands still for this time, while the day goes on.
+    Sleep(&'static str, Duration),
+    /// The producer does not get the answer to its next commit, and sends that again a little later.
+    LoseCommitAnswer,
+    /// A topic gets its first records, and the standby refuses just the first batch of their copy.
+    RefuseFirstCopy,
+    /// A fault of which the judge is not told, and that it has to find.
+    Plant(Plant),
     /// An episode of a fleet with peers.
     Partition {
         chain: usize,
     },
+}
+
+/// How a cluster is lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Killed,
+    /// It is killed right after the event before.
+    Sudden,
+    /// It stops answering.
+    Hangs,
+    /// Its records are gone. An empty cluster replaces it, or none.
+    Destroyed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Plant {
+    /// A record of an idempotent producer is written once more.
+    Duplicate,
+    /// A transaction fails.
+    Error,
+    /// The readers stand still.
+    Pause,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -58,6 +101,8 @@ pub(crate) enum Fault {
         instance: usize,
         down: Duration,
     },
+    /// The disk of a single instance takes no writes for this time, and then the instance is killed.
+    Disk(Duration),
     /// This share of all connections breaks.
     Cut {
         percent: usize,
@@ -74,6 +119,17 @@ pub(crate) enum Fault {
     KillBroker(Duration),
 }
 
+impl Step {
+    /// Without a fault.
+    pub(crate) const fn of(event: Event) -> Self {
+        Self { event, fault: None, lag: None, pause: Duration::from_secs(2) }
+    }
+
+    pub(crate) const fn pause(self, ms: u64) -> Self {
+        Self { pause: Duration::from_millis(ms), ..self }
+    }
+}
+
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     if setup.is_lean() {
         return Vec::new();
@@ -83,71 +139,139 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
         // Only a stable group gets a placeholder. The fault strikes while that joins, or while members follow it.
         let delay = setup.rebalance_delay;
         let fault = rng.chance(60).then(|| (delay / 2 + rng.ms(0, 2_000), draw_fault(setup, rng)));
-        let switch = Step { event: Event::Switch { chain: 0 }, fault, pause: rng.ms(0, 2_000) };
-        steps.splice(..0, [Step { event: Event::Quiet, fault: None, pause: 3 * delay }, switch]);
+        let switch = Step { fault, pause: rng.ms(0, 2_000), ..Step::of(SWITCH) };
+        steps.splice(..0, [Step { pause: 3 * delay, ..Step::of(Event::Quiet) }, switch]);
     }
-    if setup.peers.is_some() {
+    if setup.has_partitions() {
         for at in [steps.len(), 0] {
             let event = Event::Partition { chain: rng.below(setup.chains.len()) };
-            steps.insert(at, Step { event, fault: None, pause: rng.ms(0, 1_000) });
+            steps.insert(at, Step { pause: rng.ms(0, 1_000), ..Step::of(event) });
         }
     }
     if setup.turns_replication_on {
-        for event in [Event::Switch { chain: 0 }, Event::Replicate] {
-            steps.push(Step { event, fault: None, pause: rng.ms(0, 2_000) });
+        steps.extend(draw_turning_on(setup, rng));
+    }
+    leave_open_faults_to_cases(setup, &mut steps);
+    steps
+}
+
+/// These orders of events always fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
+fn leave_open_faults_to_cases(setup: &Setup, steps: &mut [Step]) {
+    let (mut has_migrated, last) = (false, steps.len().saturating_sub(1));
+    for at in 0..steps.len() {
+        match &mut steps[at].event {
+            Event::Migrate => has_migrated = true,
+            // `former-chain-is-destroyed-twice`, `migration-back-to-a-replaced-cluster`, `commits-on-crossed-chains`
+            Event::Lose { ending: ending @ Ending::Destroyed, .. }
+                if (has_migrated && at < last) || setup.clusters().count() == setup.chains.len() =>
+            {
+                *ending = Ending::Killed;
+            }
+            // `old-cluster-fails-after-a-switch`
+            Event::LoseStandby { .. } if at > 0 => steps[at - 1].pause += Duration::from_secs(4),
+            _ => {}
         }
+    }
+}
+
+/// The replication begins on logs that lie on both clusters.
+fn draw_turning_on(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let (loss, sleep) =
+        (Event::Lose { chain: 0, ending: Ending::Killed }, Event::Sleep(READERS, Duration::from_secs(25)));
+    let mut steps = match rng.chance(15) {
+        // Groups have yet to read what they have passed over.
+        true => [loss, Event::Quiet, Event::Quiet, sleep, Event::Return].map(Step::of).to_vec(),
+        false => vec![Step { pause: rng.ms(0, 2_000), ..Step::of(SWITCH) }],
+    };
+    steps.push(Step { pause: rng.ms(0, 2_000), ..Step::of(Event::Replicate) });
+    if rng.chance(10) {
+        steps.extend([Event::Quiet, Event::Exclude, SWITCH].map(Step::of));
+    } else {
         // A scattered log migrates only after another switch.
-        steps.extend(
-            draw_steps(setup, rng)
-                .into_iter()
-                .chain(draw_steps(setup, rng))
-                .filter(|step| step.event != Event::Migrate),
-        );
+        steps.extend(draw_steps(setup, rng).into_iter().filter(|step| step.event != Event::Migrate));
     }
     steps
 }
 
 fn draw_steps(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
-    let (mut steps, mut is_lost) = (Vec::new(), false);
-    let count = if setup.is_long { 3 + rng.below(6) } else { SHORT_DAYS[rng.below(SHORT_DAYS.len())] };
+    let (mut steps, count) = (Vec::new(), if setup.is_long { 3 + rng.below(6) } else { 2 + rng.below(3) });
     // A shared cluster matters where migrations and switches follow each other.
-    let count = count + 2 * usize::from(setup.shares_clusters());
-    while steps.len() < count || is_lost {
-        let event = match is_lost {
-            true if rng.chance(if setup.is_long { 35 } else { 15 }) => Event::Quiet,
-            true => Event::Return,
-            false => draw_event(setup, rng),
-        };
-        is_lost = matches!(event, Event::Lose { .. }) || is_lost && event != Event::Return;
-        // Most steps of a switch follow each other within a few latencies.
-        let delay = if rng.chance(70) {
-            setup.latency * u32::try_from(rng.below(40)).unwrap_or(0)
-        } else {
-            setup.scaled(rng.ms(0, 3_000))
-        };
-        let fault = (event == Event::Quiet || rng.chance(35)).then(|| (delay, draw_fault(setup, rng)));
-        let pause = if rng.chance(25) { rng.ms(0, 300) } else { setup.scaled(rng.ms(1_000, 7_000)) };
-        steps.push(Step { event, fault, pause });
+    for _ in 0..count + 2 * usize::from(setup.shares_clusters()) {
+        let event = draw_event(setup, rng);
+        steps.extend(draw_episode(event, setup, rng));
     }
-    // The end of the day has waits of its own.
-    if let Some(last) = steps.last_mut() {
-        last.pause = setup.scaled(last.pause);
+    if setup.can_destroy() && rng.chance(25) {
+        // This cluster never returns.
+        let chain = rng.below(setup.chains.len());
+        steps.push(draw_step(Event::Lose { chain, ending: Ending::Destroyed }, setup, rng));
     }
     steps
+}
+
+/// An event, and those that follow from it.
+fn draw_episode(event: Event, setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let mut steps = vec![draw_step(event, setup, rng)];
+    match event {
+        Event::Reset if setup.is_replicated && rng.chance(40) => {
+            steps[0].pause = Duration::ZERO;
+            steps.extend(draw_episode(Event::Lose { chain: 0, ending: Ending::Sudden }, setup, rng));
+        }
+        Event::LoseStandby { chain } if setup.expires_tombstones() && rng.chance(15) => {
+            steps[0].pause = TOMBSTONES + rng.ms(10_000, 20_000);
+            let events = [Event::Return, Event::Switch { chain, strays: false }];
+            steps.extend(events.map(|event| draw_step(event, setup, rng)));
+        }
+        Event::Lose { .. } | Event::LoseStandby { .. } => {
+            while rng.chance(if setup.is_long { 35 } else { 15 }) {
+                steps.push(draw_step(Event::Quiet, setup, rng));
+            }
+            if matches!(event, Event::LoseStandby { .. }) {
+                steps.push(draw_step(Event::Join, setup, rng));
+            }
+            steps.push(draw_step(Event::Return, setup, rng));
+        }
+        _ => {}
+    }
+    steps
+}
+
+fn draw_step(event: Event, setup: &Setup, rng: &mut Rng) -> Step {
+    // Most steps of a switch follow each other within a few latencies.
+    let delay = if rng.chance(70) {
+        setup.latency * u32::try_from(rng.below(40)).unwrap_or(0)
+    } else {
+        setup.scaled(rng.ms(0, 3_000))
+    };
+    let fault = (event == Event::Quiet || rng.chance(35)).then(|| (delay, draw_fault(setup, rng)));
+    let is_move = matches!(event, Event::Switch { .. } | Event::Migrate);
+    let lag = (is_move && setup.is_replicated && rng.chance(30)).then(|| rng.ms(50, STALL_MS));
+    let pause = match rng.below(10) {
+        0..2 => rng.ms(0, 300),
+        // The window of the event ends, and the copier has to catch up.
+        2 => rng.ms(6_000, 8_000),
+        _ => setup.scaled(rng.ms(1_000, 7_000)),
+    };
+    Step { event, fault, lag, pause }
 }
 
 fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
     let chain = rng.below(setup.chains.len());
     loop {
-        return match rng.below(15) {
-            0..4 if setup.has_standbys() => Event::Switch { chain },
-            4..7 => Event::Lose { chain, hangs: rng.chance(30) },
+        return match rng.below(18) {
+            0..4 if setup.has_standbys() => {
+                Event::Switch { chain, strays: setup.is_replicated && rng.chance(20) }
+            }
+            4..7 => {
+                Event::Lose { chain, ending: if rng.chance(30) { Ending::Hangs } else { Ending::Killed } }
+            }
             7..10 if setup.can_migrate() => Event::Migrate,
             10..13 if setup.shares_clusters() && rng.chance(70) => Event::Migrate,
             10 => Event::Create,
             11 => Event::Grow,
             12 | 13 => Event::Quiet,
             14 if !setup.strands_records() => Event::Reset,
+            15 | 16 if setup.can_destroy() => Event::Lose { chain, ending: Ending::Destroyed },
+            17 if setup.is_replicated => Event::LoseStandby { chain },
             _ => continue,
         };
     }
@@ -163,6 +287,7 @@ fn draw_fault(setup: &Setup, rng: &mut Rng) -> Fault {
             5 | 6 => Fault::Cut { percent: 10 + rng.below(91) },
             7 => Fault::Stall(rng.ms(50, STALL_MS)),
             8 | 9 if setup.is_fleet() => Fault::Pause { instance, time },
+            8 | 9 if setup.is_replicated => Fault::Disk(rng.ms(200, 2_000)),
             10 if setup.is_fleet() => Fault::LoseEtcd(time),
             11 if setup.brokers > 1 => Fault::KillBroker(time),
             _ => continue,

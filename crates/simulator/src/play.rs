@@ -1,16 +1,26 @@
 //! The course of a day: which applications run, what each event does, and what the judge finds.
 
+mod evidence;
+mod outages;
+
 use crate::{
     applications::{Applications, READERS, Topic},
     log,
     peers::Trial,
-    plan::{Event, Fault, STALL_MS, Step},
+    plan::{Event, Fault, Plant, STALL_MS, Step},
     setup::Setup,
     stage::{PATIENCE, Stage},
     sys,
 };
-use pointsman_testkit::{judge::Kind, rng::Rng};
-use std::{iter, time::Duration};
+use evidence::Scope;
+use outages::Lost;
+use pointsman_sandbox::{Action, Injected};
+use pointsman_testkit::{
+    judge::{Kind, promises},
+    rng::Rng,
+};
+use pointsman_wire::{ApiKey, Struct};
+use std::{sync::Arc, time::Duration};
 
 const PARTITIONS: u16 = 2;
 /// How long readers go on after they have everything. An old value of a key could still arrive.
@@ -19,6 +29,9 @@ const AFTERMATH: Duration = Duration::from_secs(4);
 const SHORT_AFTERMATH: Duration = Duration::from_millis(1_500);
 /// A partition that is retried after this can miss a long poll of its consumer, and with it a drain.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// The calm before the first event. Its records and commits have to be copied by then.
+const HISTORY: Duration = Duration::from_secs(5);
+const INVALID_TXN_STATE: i16 = 48;
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Play {
@@ -32,18 +45,19 @@ pub(crate) struct Play {
     /// Those of `orders` and `prices` that have applications.
     followed: Vec<Topic>,
     migrations: usize,
-    /// The cluster that is lost, and since when.
-    lost: Option<(&'static str, Duration)>,
+    lost: Option<Lost>,
     /// Until when clients may be waiting to reconnect.
     reconnected_at: Duration,
-    /// Only with peers: the witnesses, and the topic of the transactions.
-    peers: Option<(Trial, Topic)>,
+    /// The topic of the transactions. It is on the last chain.
+    payments: Option<Topic>,
+    /// Only with network partitions.
+    witnesses: Option<Trial>,
 }
 
 impl Play {
     pub(crate) fn new(setup: &Setup, rng: Rng) -> Result<Self, String> {
         let mut stage = Stage::new(setup, rng)?;
-        let applications =
+        let mut applications =
             Applications::new(setup, Duration::from_millis(STALL_MS as u64) + setup.latency * 20);
         let mut create = |chain, name, is_table| {
             stage.create_topic(chain, name, PARTITIONS, is_table)?;
@@ -52,15 +66,13 @@ impl Play {
         // Pointsman keeps a table in order over a switch only with one log.
         let (orders, prices) = (create(0, "orders", false)?, create(0, "prices", !setup.strands_records())?);
         let seasonal = create(setup.chains.len() - 1, "b-0", false)?;
-        let peers = match setup.peers {
-            Some(_) => {
-                let payments = create(setup.chains.len() - 1, "b-payments", false)?;
-                Some((Trial::new(&mut stage)?, payments))
-            }
-            None => None,
-        };
+        let payments = setup
+            .has_transactions
+            .then(|| create(setup.chains.len() - 1, "b-payments", false))
+            .transpose()?;
         Ok(Self {
-            peers,
+            payments,
+            witnesses: setup.has_partitions().then(|| Trial::new(&mut stage)).transpose()?,
             stage,
             applications,
             orders,
@@ -73,23 +85,26 @@ impl Play {
         })
     }
 
-    pub(crate) fn run(&mut self, steps: &[Step]) -> Result<(), String> {
+    /// Returns what `replication verify` objects to at the end. An error says why the day has not got there.
+    pub(crate) fn run(&mut self, steps: &[Step]) -> Result<Option<String>, String> {
         (0..self.stage.setup.instances).for_each(|instance| self.stage.start_instance(instance));
         // The first probes need about this long.
         self.stage.machine.run_for(CHECK_INTERVAL + self.stage.setup.latency * 10);
         self.stage.await_complete()?;
         self.open_topics(steps);
-        if let Some((_, payments)) = &self.peers {
-            self.applications.start_transactions(
-                &mut self.stage.machine,
-                payments,
-                Rng::new(self.stage.rng.bits()),
-            );
+        if let Some(payments) = &self.payments {
+            let Stage { machine, rng, .. } = &mut self.stage;
+            self.applications.start_transactions(machine, payments, Rng::new(rng.bits()));
         }
         self.start_further_readers();
-        self.stage.machine.run_for(self.stage.setup.scaled(Duration::from_secs(2)));
+        self.read_payments();
+        self.applications.burst();
+        self.stage.machine.run_for(HISTORY);
         for (step, number) in steps.iter().zip(1..) {
             log::note(&format!("step {number}: {step:?}"));
+            if self.lost.is_none() {
+                self.note_copies();
+            }
             self.apply(step).map_err(|why| format!("step {number}: {why}"))?;
             self.applications.resume_writers();
             self.stage.machine.run_for(step.pause);
@@ -110,8 +125,8 @@ impl Play {
 
     /// See [`Trial::judge`].
     pub(crate) fn judge_witnesses(&mut self, faults: Vec<String>) -> (String, Vec<String>) {
-        match &self.peers {
-            Some((trial, _)) => trial.judge(&mut self.stage, faults),
+        match &self.witnesses {
+            Some(trial) => trial.judge(&mut self.stage, faults),
             None => (String::new(), faults),
         }
     }
@@ -125,35 +140,41 @@ impl Play {
     }
 
     fn apply(&mut self, step: &Step) -> Result<(), String> {
+        step.lag.map_or(Ok(()), |time| self.refuse_copies(time))?;
         match step.event {
             Event::Quiet => {
                 self.burst();
                 self.strike(step)
             }
-            Event::Switch { chain } => self.switch(chain, step),
-            Event::Lose { chain, hangs } => self.lose(chain, hangs, step),
+            Event::Switch { chain, strays } => self.switch(chain, strays, step),
+            Event::Lose { chain, ending } => self.lose(chain, ending, step),
+            Event::LoseStandby { chain } => self.lose_standby(chain, step),
             Event::Partition { chain } => self.partition(chain),
             Event::Return => self.bring_back(step),
-            Event::Replicate => {
-                self.stage.setup.is_replicated = true;
-                (0..self.stage.setup.instances).try_for_each(|instance| {
-                    self.stage.strike(Fault::Restart { instance, down: Duration::ZERO })
-                })?;
-                self.stage.await_complete()
+            Event::Replicate => self.restart_with(|setup| setup.is_replicated = true),
+            Event::Exclude => self.restart_with(|setup| setup.excludes_orders = true),
+            Event::RefuseFirstCopy => self.refuse_first_copy(),
+            Event::Sleep(process, time) => {
+                self.stage.machine.freeze(process, time);
+                self.note_during(
+                    promises::Event::Connections,
+                    Scope::All,
+                    sys::now()..sys::now() + time,
+                    None,
+                );
+                Ok(())
             }
-            Event::Migrate => {
-                self.migrations += 1;
-                self.burst();
-                let command = self.stage.begin_migration(&self.orders.name, self.migrations % 2);
-                self.strike(step)?;
-                self.stage.complete(command)
+            Event::LoseCommitAnswer => {
+                self.applications.lose_commit_answer();
+                self.note(promises::Event::Connections, Scope::All, sys::now());
+                Ok(())
             }
-            Event::Reset => {
-                self.burst();
-                let group = self.applications.mark_rewound(&self.orders);
-                let command = self.stage.begin_reset(&group, &self.orders.name);
-                self.strike(step)?;
-                self.stage.complete(command).map(|()| self.applications.confirm_rewound(&self.orders))
+            Event::Plant(plant) => self.plant(plant),
+            Event::Migrate => self.migrate(step),
+            Event::Reset => self.reset(step),
+            Event::Join => {
+                self.applications.start_reader(&mut self.stage.machine, &self.followed[0], 2);
+                self.strike(step)
             }
             Event::Create => {
                 let name = format!("b-{}", self.applications.day().topics.len());
@@ -171,35 +192,54 @@ impl Play {
         }
     }
 
-    fn partition(&mut self, chain: usize) -> Result<(), String> {
-        let (trial, _) = self.peers.as_mut().ok_or("the fleet has no peers")?;
-        trial.await_settled(&mut self.stage)?;
-        let (active, mut since) = (self.stage.active(chain)?, sys::now());
-        self.applications.burst();
-        let episode = trial.episode(&mut self.stage, chain, active)?;
-        trial.retire_newcomer(&mut self.stage)?;
-        self.stage.await_complete()?;
-        // The fleet may count a cluster as lost at any moment while an instance lacks it. The copy may stall from the beginning.
-        let begun = since;
-        let cut = self.stage.setup.clusters().zip(0..).filter(|(_, number)| episode.cuts(*number));
-        let cut: Vec<&str> = cut.map(|(name, _)| name).collect();
-        while since < sys::now() {
-            cut.iter().for_each(|name| self.add_outage(name, since, Some(since.saturating_sub(begun))));
-            since += Duration::from_millis(STALL_MS as u64);
+    fn restart_with(&mut self, change: fn(&mut Setup)) -> Result<(), String> {
+        let since = sys::now();
+        change(&mut self.stage.setup);
+        for instance in 0..self.stage.setup.instances {
+            self.stage.strike(Fault::Restart { instance, down: Duration::ZERO })?;
         }
+        self.stage.await_complete()?;
+        self.note(promises::Event::LoneInstance, Scope::All, since);
+        self.note(promises::Event::Replication, Scope::All, since);
         Ok(())
     }
 
-    /// Notes an outage that ends now. `lag`: that of the copy at its start.
-    fn add_outage(&self, lost: &str, since: Duration, lag: Option<Duration>) {
-        let (last, has_migrated) = (self.stage.setup.chains.len() - 1, self.migrations > 0);
-        let has = |chain: usize| self.stage.setup.chains[chain].contains(&lost);
-        // The day has `orders`, `prices`, and then the seasonal topics.
-        let is_on_chain = [has(0) || has_migrated, has(0)].into_iter().chain(iter::repeat(has(last)));
-        for (topic, is_on_chain) in self.applications.day().topics.iter_mut().zip(is_on_chain) {
-            topic.outages.extend(is_on_chain.then_some(since..sys::now()));
-            topic.lags.extend(lag.map(|lag| (since, lag)));
+    fn migrate(&mut self, step: &Step) -> Result<(), String> {
+        self.migrations += 1;
+        self.burst();
+        let (since, command) =
+            (sys::now(), self.stage.begin_migration(&self.orders.name, self.migrations % 2));
+        self.strike(step)?;
+        self.stage.complete(command).map(|()| self.note(promises::Event::Migration, Scope::Orders, since))
+    }
+
+    fn reset(&mut self, step: &Step) -> Result<(), String> {
+        self.burst();
+        let group = self.applications.mark_rewound(&self.orders);
+        let (since, command) = (sys::now(), self.stage.begin_reset(&group, &self.orders.name));
+        self.strike(step)?;
+        self.stage.complete(command)?;
+        self.applications.confirm_rewound(&self.orders);
+        self.note(promises::Event::Reset, Scope::Orders, since);
+        Ok(())
+    }
+
+    fn plant(&mut self, plant: Plant) -> Result<(), String> {
+        match plant {
+            Plant::Duplicate => {
+                let record = self.applications.first_record(&self.orders);
+                self.stage.write_at(self.stage.setup.bootstrap(), self.orders.name.clone(), record);
+            }
+            Plant::Error => {
+                let fail =
+                    |answer: &mut Struct| *answer = answer.clone().with("ErrorCode", INVALID_TXN_STATE);
+                let (active, action) = (self.stage.active(0)?, Action::Alter(Arc::new(fail)));
+                self.stage
+                    .inject(active, Injected { api: ApiKey::END_TXN.0, broker: None, times: 1, action });
+            }
+            Plant::Pause => self.stage.machine.freeze(READERS, HISTORY),
         }
+        Ok(())
     }
 
     /// Puts requests in flight.
@@ -215,10 +255,19 @@ impl Play {
         if matches!(fault, Fault::Cut { .. }) {
             self.reconnected_at = sys::now() + RETRY_BACKOFF;
         }
-        self.stage.strike(fault)
+        let event = match fault {
+            Fault::Restart { .. } | Fault::Crash { .. } | Fault::Disk(_) | Fault::Pause { .. } => {
+                self.stage.setup.peers.map_or(promises::Event::LoneInstance, |_| promises::Event::Instance)
+            }
+            Fault::Cut { .. } | Fault::KillBroker(_) => promises::Event::Connections,
+            Fault::Stall(_) => promises::Event::Stall,
+            Fault::LoseEtcd(_) => promises::Event::Etcd,
+        };
+        let since = sys::now();
+        self.stage.strike(fault).map(|()| self.note(event, Scope::All, since))
     }
 
-    fn switch(&mut self, chain: usize, step: &Step) -> Result<(), String> {
+    fn switch(&mut self, chain: usize, strays: bool, step: &Step) -> Result<(), String> {
         if self.stage.setup.strands_records() {
             self.catch_up();
         }
@@ -228,10 +277,25 @@ impl Play {
         {
             self.burst();
         }
-        let standby = self.stage.setup.chains[chain].iter().find(|cluster| **cluster != active);
-        let command = self.stage.begin_switch(chain, standby.ok_or("there is no standby")?);
+        let topic = self
+            .followed
+            .last()
+            .filter(|topic| strays && chain == 0 && (topic.is_table || self.migrations == 0));
+        let stray =
+            topic.map(|topic| (self.stage.real(&topic.name), self.applications.unanswered_record(topic)));
+        let (since, command) =
+            (sys::now(), self.stage.begin_switch(chain, self.stage.setup.standby(chain, active)));
         self.strike(step)?;
         self.stage.complete(command)?;
+        let is_left = self.stage.await_switch(chain)? != active;
+        self.note(promises::Event::Switch, Scope::Chain(chain), since);
+        if let Some((topic, record)) = stray.filter(|_| is_left) {
+            self.stage.machine.run_for(self.stage.rng.ms(0, 1_500));
+            self.burst();
+            log::note(&format!("a write reaches {active}"));
+            self.stage.write_at(self.stage.setup.servers(active), topic, record);
+            self.note(promises::Event::Connections, Scope::Chain(chain), sys::now());
+        }
         if self.stage.setup.strands_records() {
             self.stage.active(chain)?;
             self.catch_up();
@@ -239,62 +303,14 @@ impl Play {
         Ok(())
     }
 
-    fn lose(&mut self, chain: usize, hangs: bool, step: &Step) -> Result<(), String> {
-        if self.stage.setup.strands_records() {
-            self.catch_up();
-        } else {
-            // The lost cluster gets records that nobody has read.
-            let backlog = self.stage.rng.ms(0, 2_000);
-            self.stage.machine.freeze(READERS, backlog + self.stage.setup.latency * 20);
-            self.stage.machine.run_for(backlog);
-        }
-        let active = self.stage.active(chain)?;
-        if self.stage.setup.is_replicated && self.stage.rng.chance(60) {
-            self.delay_copy(chain, active);
-        }
-        if !self.stage.setup.strands_records() {
-            self.burst();
-        }
-        log::note(&format!("{active} is lost"));
-        self.stage.lose(active, hangs);
-        self.lost = Some((active, sys::now()));
-        self.applications.resume_writers();
-        self.strike(step)?;
-        if self.stage.setup.has_standbys() {
-            self.stage.await_leaving(chain, active)?;
-        }
-        self.start_further_readers();
-        Ok(())
-    }
-
-    /// Leaves records on the active cluster that its standby lacks, and copies in flight.
-    fn delay_copy(&mut self, chain: usize, active: &str) {
-        let Stage { machine, rng, setup, .. } = &mut self.stage;
-        let time = setup.latency * 30;
-        for standby in setup.chains[chain].iter().filter(|cluster| **cluster != active) {
-            machine.freeze(standby, time + rng.ms(0, 200));
-        }
-        self.applications.burst();
-        machine.run_for(time);
-    }
-
-    fn bring_back(&mut self, step: &Step) -> Result<(), String> {
-        // Without a standby an outage excuses nothing.
-        if let Some((lost, since)) = self.lost.take().filter(|_| self.stage.setup.has_standbys()) {
-            self.add_outage(lost, since, self.stage.setup.turns_replication_on.then_some(Duration::MAX));
-        }
-        self.stage.bring_back()?;
-        self.start_further_readers();
-        self.strike(step)?;
-        self.stage.await_complete()
-    }
-
     /// A short day has applications on the topics that its events concern, and seldom on others.
     fn open_topics(&mut self, steps: &[Step]) {
         let Stage { rng, setup, .. } = &mut self.stage;
         let has = |is_meant: fn(Event) -> bool| steps.iter().any(|step| is_meant(step.event));
         let has_all = setup.is_long || rng.chance(5);
-        let has_orders = has(|event| matches!(event, Event::Migrate | Event::Reset)) || rng.chance(40);
+        let has_orders =
+            has(|event| matches!(event, Event::Migrate | Event::Reset | Event::Exclude | Event::Plant(_)))
+                || rng.chance(40);
         self.followed.extend((has_all || has_orders).then(|| self.orders.clone()));
         self.followed.extend((has_all || !has_orders).then(|| self.prices.clone()));
         self.followed.clone().iter().for_each(|topic| self.open(topic));
@@ -303,7 +319,7 @@ impl Play {
                 matches!(
                     event,
                     Event::Grow
-                        | Event::Switch { chain: 1 }
+                        | Event::Switch { chain: 1, .. }
                         | Event::Partition { chain: 1 }
                         | Event::Lose { chain: 1, .. }
                 )
@@ -328,25 +344,38 @@ impl Play {
         }
     }
 
-    fn finish(&mut self) -> Result<(), String> {
-        log::note("last readers");
-        self.stage.await_complete()?;
-        self.start_further_readers();
-        if let Some((_, payments)) = &self.peers {
+    fn read_payments(&mut self) {
+        if let Some(payments) = &self.payments {
             self.applications.read_transactions(
                 &mut self.stage.machine,
                 payments,
                 Rng::new(self.stage.rng.bits()),
             );
         }
+    }
+
+    fn finish(&mut self) -> Result<Option<String>, String> {
+        log::note("last readers");
+        let is_complete = !self.stays_lost()?;
+        if is_complete {
+            self.stage.await_complete()?;
+        }
+        self.start_further_readers();
+        self.read_payments();
         self.applications.expect_progress();
         self.wait(|play| play.findings(|kind| kind == Kind::Dead).is_empty());
         self.catch_up();
         self.stage.machine.run_for(if self.stage.setup.is_long { AFTERMATH } else { SHORT_AFTERMATH });
-        if self.stage.setup.is_replicated {
-            self.stage.verify_copies()?;
+        if is_complete {
+            self.note_copies();
         }
-        self.stage.check_instances()
+        if self.stage.setup.fails_back {
+            self.note_failbacks()?;
+        }
+        self.stage.check_instances()?;
+        Ok((self.stage.setup.is_replicated && is_complete)
+            .then(|| self.stage.verify_copies().err())
+            .flatten())
     }
 
     /// Stops the writers, and waits until the readers have all records.
@@ -354,7 +383,10 @@ impl Play {
         self.applications.stop_writers();
         self.wait(|play| !play.applications.has_records_in_flight());
         self.wait(|play| {
-            play.findings(|kind| matches!(kind, Kind::Unconsumed | Kind::WrongValue)).is_empty()
+            play.findings(|kind| {
+                matches!(kind, Kind::Unconsumed | Kind::WrongValue | Kind::PartialTransaction)
+            })
+            .is_empty()
         });
     }
 

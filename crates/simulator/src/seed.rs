@@ -1,14 +1,18 @@
 //! One seed or one [`family`] in this process: draws the day, plays it and reports the result.
 
 use crate::{
+    cases::Case,
     family, log, peers, plan,
     play::Play,
-    setup::{self, Setup, Synchronous},
+    setup::{self, Setup},
     sys,
 };
 use pointsman_control::clock::Clock;
-use pointsman_core::log::synchronous::Rule;
-use pointsman_testkit::{judge::Class, rng::Rng};
+use pointsman_core::log::Rule;
+use pointsman_testkit::{
+    judge::{Class, Kind},
+    rng::Rng,
+};
 use std::{env, fs, io, mem::ManuallyDrop, panic, path::PathBuf, process, thread};
 use tracing::Level;
 
@@ -23,6 +27,7 @@ pub(crate) struct Manner {
     /// The level of the log that is printed.
     pub(crate) shown: Option<Level>,
     pub(crate) ignores_permit: bool,
+    pub(crate) case: Option<&'static Case>,
     /// A seed that passes is reported too.
     pub(crate) reports_all: bool,
 }
@@ -49,13 +54,19 @@ pub(crate) fn run(seeds: &[u64], manner: Manner) -> io::Result<bool> {
     outcome.map_err(|_| io::Error::other("the simulator has panicked"))
 }
 
-fn simulate(seed: u64, Manner { shown, ignores_permit, reports_all }: Manner) -> bool {
+fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Manner) -> bool {
     sys::enter(seed);
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
     let mut rng = Rng::new(seed);
-    let setup = Setup { ignores_permit, ..Setup::draw(seed, &mut rng) };
-    let steps = plan::draw(&setup, &mut rng);
+    let (setup, steps) = match case {
+        Some(case) => case.draw(&mut rng),
+        None => {
+            let setup = Setup { ignores_permit, ..Setup::draw(seed, &mut rng) };
+            let steps = plan::draw(&setup, &mut rng);
+            (setup, steps)
+        }
+    };
     let played = panic::catch_unwind(|| play(&setup, &steps, rng)).unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));
     faults.extend(log::fault());
@@ -68,7 +79,8 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, reports_all }: Manner) ->
         let flag = if ignores_permit { " --without-permit" } else { "" };
         let off = Rule::ALL.into_iter().find(|(_, rule)| !rule.holds());
         let flag = off.map_or(flag.to_owned(), |(name, _)| format!("{flag} --without {name}"));
-        lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag} --log info\n"));
+        let case = case.map(|case| format!(" --case {}", case.name)).unwrap_or_default();
+        lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag}{case} --log info\n"));
     }
     if reports_all || !has_passed {
         // One write, because other processes print too.
@@ -83,16 +95,25 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, reports_all }: Manner) ->
 
 /// A summary, and the faults.
 fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
-    if setup.synchronous.is_some_and(|day| day != Synchronous::Rich) {
+    if setup.is_lean() && setup.synchronous.is_some() {
         return crate::synchronous::play(setup, rng);
     } else if setup.is_lean() {
         return peers::play(setup, rng);
     }
     // The process ends next, which frees everything faster.
     let mut play = ManuallyDrop::new(Play::new(setup, rng)?);
-    // After a failed step the judge would count records that are only in flight.
-    let faults =
-        play.run(steps).map_or_else(|why| vec![why], |()| play.findings(|kind| kind.class() == Class::Fault));
+    let faults = match play.run(steps) {
+        Ok(objection) => {
+            [play.findings(|kind| kind.class() == Class::Fault), Vec::from_iter(objection)].concat()
+        }
+        // Other findings would count records that are only in flight, and effects of the event that has not ended.
+        Err(why) => {
+            let is_certain = |kind| {
+                matches!(kind, Kind::Uncopied | Kind::AbortedRead | Kind::NeverWritten | Kind::OffsetReused)
+            };
+            [vec![why], play.findings(is_certain)].concat()
+        }
+    };
     play.findings(|kind| kind.class() != Class::Fault).iter().for_each(|line| log::note(line));
     let (witnessed, faults) = play.judge_witnesses(faults);
     let ((written, read), time, digest) = (play.records(), sys::now(), sys::digest());

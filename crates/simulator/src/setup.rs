@@ -11,10 +11,27 @@ const SLOTS: [u16; 3] = [9092, 9093, 9094];
 pub(crate) const STATE_FILE: &str = "state.json";
 /// Idle time costs CPU time, so a short day divides its pauses and the clients' intervals by this.
 const SPEED_UP: u32 = 4;
+/// `delete.retention.ms`, if [tombstones expire](Setup::expires_tombstones).
+pub(crate) const TOMBSTONES: Duration = Duration::from_secs(60);
+/// The even ones of these seeds have the recommended set-up, with either kind of replication. The odd ones have one of [`OTHERS`].
+const MIXED: std::ops::Range<u64> = 0..UNCOPIED;
+/// The first seeds of the other kinds of whole days.
+const OTHERS: [u64; 8] = [
+    UNCOPIED,
+    UNCOPIED,
+    DELAYING.start,
+    TURNED_ON.start,
+    REPLICATED,
+    REPLICATED,
+    SHARED,
+    SYNCHRONOUS + ALL_RICH - PEERS.start,
+];
+/// Seeds from this one on have one log or switch points.
+const UNCOPIED: u64 = 700_000;
 /// These seeds have one log, and brokers that delay the first rebalance of a group. The odd ones have a replication.
 const DELAYING: std::ops::Range<u64> = 800_000..TURNED_ON.start;
 /// Seeds from this one on have a replication.
-const REPLICATED: u64 = 1_000_000;
+pub(crate) const REPLICATED: u64 = 1_000_000;
 /// These seeds begin with one log, and turn the replication on during the day.
 const TURNED_ON: std::ops::Range<u64> = 900_000..REPLICATED;
 /// Seeds from this one on have chains that share clusters, and the odd ones a replication.
@@ -29,12 +46,12 @@ const SYNCHRONOUS: u64 = 4_000_000;
 /// Lean seeds of each kind have so many different starts.
 const STARTS: u64 = 4 * RICH_EVERY;
 /// The clusters of each chain. The second chain has the topics `b-*`.
-static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
-static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
+pub(crate) static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
+pub(crate) static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
 
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
-    /// A long day has many events, all applications and default timings. It costs as much as ten short ones.
+    /// A long day has many events, all applications and default timings.
     pub(crate) is_long: bool,
     /// More than one are a fleet.
     pub(crate) instances: usize,
@@ -45,6 +62,8 @@ pub(crate) struct Setup {
     /// With `replication: asynchronous`.
     pub(crate) is_replicated: bool,
     pub(crate) turns_replication_on: bool,
+    pub(crate) excludes_orders: bool,
+    pub(crate) has_transactions: bool,
     pub(crate) synchronous: Option<Synchronous>,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
@@ -65,6 +84,7 @@ pub(crate) struct Setup {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Peers {
     is_lean: bool,
+    has_partitions: bool,
     failsafe_timeout: Duration,
 }
 
@@ -75,13 +95,19 @@ pub(crate) enum Synchronous {
     Lean,
     /// The same, with transactions of two producers up to the loss, and a standby that has time for them.
     Transactions,
-    /// It meets all other features and faults, so a standby may take over although it has left.
-    Rich,
+    /// A whole day. Only a standby in sync takes over.
+    Clean,
+    /// A whole day with `unclean_failover`, which promises what `asynchronous` does.
+    Unclean,
 }
 
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
-        if seed >= SYNCHRONOUS {
+        if MIXED.contains(&seed) && seed.is_multiple_of(2) {
+            Self::draw_recommended(seed / 2, rng)
+        } else if MIXED.contains(&seed) {
+            Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
+        } else if seed >= SYNCHRONOUS {
             Self::draw_synchronous(seed - SYNCHRONOUS, rng)
         } else if PEERS.contains(&seed) {
             Self::draw_peers(seed, rng)
@@ -94,10 +120,34 @@ impl Setup {
         }
     }
 
+    fn draw_recommended(number: u64, rng: &mut Rng) -> Self {
+        let usual = Self::draw_without_peers(REPLICATED + number / 2 % 100, rng);
+        let has_partitions = rng.chance(10);
+        Self {
+            synchronous: (number % 2 == 1).then_some(Synchronous::Clean),
+            has_transactions: rng.chance(70),
+            ..usual.with_peers(has_partitions)
+        }
+    }
+
+    /// The same on a fleet with peers.
+    pub(crate) fn with_peers(self, has_partitions: bool) -> Self {
+        let peers =
+            Some(Peers { is_lean: false, has_partitions, failsafe_timeout: Duration::from_secs(3_600) });
+        // Only the network in memory can be partitioned.
+        Self {
+            peers,
+            instances: INSTANCES.into(),
+            has_large_records: self.has_large_records && !has_partitions,
+            ..self
+        }
+    }
+
     fn draw_synchronous(number: u64, rng: &mut Rng) -> Self {
         let usual = Self::draw_without_peers(if rng.chance(20) { SHARED + 1 } else { REPLICATED }, rng);
         if number >= ALL_RICH - PEERS.start || number.is_multiple_of(RICH_EVERY) {
-            return Self { synchronous: Some(Synchronous::Rich), ..usual };
+            let day = if rng.chance(50) { Synchronous::Clean } else { Synchronous::Unclean };
+            return Self { synchronous: Some(day), ..usual };
         }
         Self {
             synchronous: Some(if number % 21 == 7 { Synchronous::Transactions } else { Synchronous::Lean }),
@@ -117,6 +167,7 @@ impl Setup {
         Self {
             peers: Some(Peers {
                 is_lean,
+                has_partitions: true,
                 failsafe_timeout: Duration::from_secs(if rng.chance(30) { 5 } else { 3_600 }),
             }),
             instances: INSTANCES.into(),
@@ -127,6 +178,7 @@ impl Setup {
                 .collect(),
             is_replicated: rng.chance(costly_percent),
             is_one_log: true,
+            has_transactions: true,
             brokers: if is_lean { 1 } else { usual.brokers },
             prefix: if is_lean { "" } else { usual.prefix },
             has_large_records: false,
@@ -144,19 +196,16 @@ impl Setup {
             !is_mesh || is_replicated || shares || rng.chance(if is_one_log { 90 } else { 50 });
         let names = if shares { &SHARING[rng.below(SHARING.len())] } else { &CHAINS };
         let chains = names.iter().take(1 + usize::from(is_mesh));
+        let is_fleet =
+            rng.chance(if is_replicated || shares { costly_percent.max(10) } else { costly_percent });
         Self {
             is_long,
             is_replicated: is_replicated && !turns_replication_on,
             turns_replication_on,
-            instances: if rng.chance(if is_replicated || shares {
-                costly_percent.max(10)
-            } else {
-                costly_percent
-            }) {
-                3
-            } else {
-                1
-            },
+            excludes_orders: false,
+            // A fleet needs peers for them.
+            has_transactions: is_replicated && !turns_replication_on && !is_fleet && rng.chance(50),
+            instances: if is_fleet { 3 } else { 1 },
             chains: chains.map(|chain| &chain[..=usize::from(has_standbys)]).collect(),
             brokers: if rng.chance(costly_percent) { 3 } else { 1 },
             is_one_log,
@@ -184,7 +233,31 @@ impl Setup {
     /// Whether the day is one episode of partitions or of a lost cluster, and nothing else.
     pub(crate) fn is_lean(&self) -> bool {
         self.peers.is_some_and(|peers| peers.is_lean)
-            || self.synchronous.is_some_and(|day| day != Synchronous::Rich)
+            || matches!(self.synchronous, Some(Synchronous::Lean | Synchronous::Transactions))
+    }
+
+    pub(crate) fn has_partitions(&self) -> bool {
+        self.peers.is_some_and(|peers| peers.has_partitions)
+    }
+
+    /// Whether a cluster may lose its records. The witnesses of partitions look for theirs at the end.
+    pub(crate) fn can_destroy(&self) -> bool {
+        self.is_replicated && !self.has_partitions()
+    }
+
+    /// With spans on several clusters, an expired tombstone lets its key return.
+    pub(crate) fn expires_tombstones(&self) -> bool {
+        self.is_replicated && !self.turns_replication_on && !self.shares_clusters()
+    }
+
+    /// The chain that coordinates the groups: `chain`, or else that of the first route.
+    pub(crate) fn home_chain(&self) -> usize {
+        if self.prefix.is_empty() { 0 } else { self.chains.len() - 1 }
+    }
+
+    /// The other cluster of a chain.
+    pub(crate) fn standby(&self, chain: usize, active: &str) -> &'static str {
+        self.chains[chain][usize::from(self.chains[chain][0] == active)]
     }
 
     /// How long the fleet may serve without etcd.
@@ -258,6 +331,8 @@ impl Setup {
             _ if self.synchronous == Some(Synchronous::Transactions) => {
                 "replication: synchronous\n    copy: { synchronous: { timeout: 20s } }"
             }
+            _ if self.synchronous == Some(Synchronous::Clean) => "replication: synchronous",
+            _ if self.excludes_orders => "replication: asynchronous\n    copy: { exclude: [orders] }",
             _ if self.synchronous.is_some() => {
                 "replication: synchronous\n    copy: { synchronous: { timeout: 1s, unclean_failover: true } }"
             }

@@ -1,6 +1,7 @@
 //! The servers of a day, and what can happen to them: clusters, etcd and the instances of Pointsman.
 
 mod faults;
+mod logs;
 
 use crate::{
     applications::{READERS, WRITERS},
@@ -8,7 +9,7 @@ use crate::{
     instance::{self, Exit},
     machine::{Machine, Task},
     plan::Fault,
-    setup::{STATE_FILE, Setup},
+    setup::{STATE_FILE, Setup, TOMBSTONES},
     sys::network,
 };
 use pointsman_sandbox::{BrokerState, Cluster, ClusterSpec};
@@ -21,7 +22,6 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 /// Brokers answer requests at once. Only timeouts and rebalances wait for this.
 const TICK: Duration = Duration::from_millis(125);
-const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct Stage {
     pub(crate) setup: Setup,
@@ -32,6 +32,8 @@ pub(crate) struct Stage {
     instances: BTreeMap<usize, (CancellationToken, Task<Exit>)>,
     /// The cluster that is lost.
     lost: Option<&'static str>,
+    /// The compacted topics.
+    tables: Vec<String>,
     etcd: Etcd,
     faults: faults::Faults,
 }
@@ -49,19 +51,20 @@ impl Stage {
             machine.spawn("etcd", etcd.clone().expire_leases());
         }
         for name in setup.clusters() {
-            let (ports, strict_first_sequence) = (setup.ports(name), setup.strict_first_sequence);
-            let spec = ClusterSpec {
-                ports,
-                strict_first_sequence,
-                initial_rebalance_delay: setup.rebalance_delay,
-                tick: if setup.is_lean() { TICK * 4 } else { TICK },
-                ..ClusterSpec::new(name, setup.brokers.into())
-            };
-            clusters.insert(name, Arc::new(complete(&mut machine, name, Cluster::start(spec))?));
+            clusters.insert(name, start_cluster(&mut machine, setup, name)?);
         }
-        let (instances, faults) = Default::default();
-        let mut stage =
-            Self { setup: setup.clone(), machine, rng, clusters, instances, lost: None, etcd, faults };
+        let (instances, tables, faults) = Default::default();
+        let mut stage = Self {
+            setup: setup.clone(),
+            machine,
+            rng,
+            clusters,
+            instances,
+            lost: None,
+            tables,
+            etcd,
+            faults,
+        };
         (0..setup.etcd_members()).for_each(|member| stage.start_member(member));
         Ok(stage)
     }
@@ -74,17 +77,24 @@ impl Stage {
         partitions: u16,
         is_table: bool,
     ) -> Result<(), String> {
-        let policy = [("cleanup.policy", if is_table { "compact" } else { "delete" })];
+        let retention = TOMBSTONES.as_millis().to_string();
+        let mut settings = vec![("cleanup.policy", if is_table { "compact" } else { "delete" })];
+        settings.extend(self.setup.expires_tombstones().then_some(("delete.retention.ms", &*retention)));
         for on in self.setup.chains[chain] {
-            let (cluster, name) = (self.clusters[on].clone(), format!("{}{name}", self.setup.prefix));
             // The copier has to create the first topics on the standbys.
             if !self.setup.is_replicated || !self.instances.is_empty() || *on == self.setup.chains[chain][0] {
-                cluster.create_topic(&name, partitions.into(), self.setup.brokers.into(), &policy)?;
+                self.clusters[on].create_topic(
+                    &self.real(name),
+                    partitions.into(),
+                    self.setup.brokers.into(),
+                    &settings,
+                )?;
             }
             if is_table {
-                self.machine.spawn(on, compact(cluster, name, self.setup.scaled(COMPACTION_INTERVAL)));
+                self.start_cleaner(on, name);
             }
         }
+        self.tables.extend(is_table.then(|| name.to_owned()));
         Ok(())
     }
 
@@ -120,18 +130,9 @@ impl Stage {
         let Some(name) = self.lost.take() else { return Ok(()) };
         self.clusters.remove(name);
         self.machine.kill(name);
-        let spec = ClusterSpec {
-            ports: self.setup.ports(name),
-            initial_rebalance_delay: self.setup.rebalance_delay,
-            tick: TICK,
-            ..ClusterSpec::new(name, self.setup.brokers.into())
-        };
-        self.clusters.insert(name, Arc::new(complete(&mut self.machine, name, Cluster::start(spec))?));
+        self.clusters.insert(name, start_cluster(&mut self.machine, &self.setup, name)?);
+        self.tables.clone().iter().for_each(|table| self.start_cleaner(name, table));
         Ok(())
-    }
-
-    pub(crate) fn refuse_produces(&self, cluster: &str, topic: Option<&str>) {
-        self.clusters[cluster].refuse_produces(topic);
     }
 
     /// Returns when the fault is over.
@@ -143,6 +144,11 @@ impl Stage {
                 self.replace(instance, down)?;
             }
             Fault::Crash { instance, down } => self.replace(instance, down)?,
+            Fault::Disk(time) => {
+                self.machine.stall_disk(&process(0));
+                self.machine.run_for(time);
+                self.replace(0, Duration::ZERO)?;
+            }
             Fault::Cut { percent } => {
                 network::connections()
                     .into_iter()
@@ -226,9 +232,13 @@ fn complete<T: Send + 'static>(
     result.map_err(|error| format!("{cluster} does not start: {error}"))
 }
 
-async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration) {
-    loop {
-        sleep(interval).await;
-        cluster.compact(&topic);
-    }
+fn start_cluster(machine: &mut Machine, setup: &Setup, name: &str) -> Result<Arc<Cluster>, String> {
+    let spec = ClusterSpec {
+        ports: setup.ports(name),
+        strict_first_sequence: setup.strict_first_sequence,
+        initial_rebalance_delay: setup.rebalance_delay,
+        tick: if setup.is_lean() { TICK * 4 } else { TICK },
+        ..ClusterSpec::new(name, setup.brokers.into())
+    };
+    complete(machine, name, Cluster::start(spec)).map(Arc::new)
 }

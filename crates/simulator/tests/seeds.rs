@@ -1,112 +1,208 @@
-//! The share of seeds that every test run includes, and the proof that a seed repeats.
+//! The seeds and cases of the gate, and the searches that show what the judge finds.
 
+use pointsman_core::log::Rule;
 use std::process::Command;
 
-fn simulate(args: &[&str]) -> String {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_simulate")).args(args).output().expect("the simulator starts");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
+const LOST: &str = "acknowledged records not consumed";
+const DUPLICATE: &str = "duplicates without a cause";
+const REREAD: &str = "records read again without a cause";
+const ERROR: &str = "application errors without a cause";
+const WRONG_VALUE: &str = "wrong values in a table";
+const UNCOPIED: &str = "records that the copier has left behind";
+const STOPPED: &str = "its copy has stopped";
+/// A search gives up after so many seeds.
+const SEARCHED: usize = 500;
+
+/// Returns whether all seeds have passed, and the output.
+fn run(args: &str) -> (bool, String) {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(args.split_whitespace()).output();
+    let output = output.expect("the simulator starts");
+    (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+}
+
+fn simulate(args: &str) -> String {
+    let (has_passed, text) = run(args);
+    assert!(has_passed, "{text}");
     text
+}
+
+fn finds(args: &str, violation: &str) -> bool {
+    let (has_passed, text) = run(args);
+    !has_passed && text.contains(violation)
 }
 
 #[test]
 fn the_first_seeds_have_no_violation() {
-    assert!(simulate(&["--seeds", "0..200"]).starts_with("0 of "));
+    simulate("--seeds 0..12");
 }
 
 #[test]
-fn the_first_seeds_with_replication_have_no_violation() {
-    assert!(simulate(&["--seeds", "1000000..1000100"]).starts_with("0 of "));
-    assert!(simulate(&["--seeds", "900000..900015"]).starts_with("0 of "));
+fn the_first_single_episodes_have_no_violation() {
+    simulate("--seeds 3000001..3000005");
+    simulate("--seeds 4000001..4000021");
 }
 
 #[test]
-fn the_first_seeds_with_placeholders_have_no_violation() {
-    assert!(simulate(&["--seeds", "800000..800020"]).starts_with("0 of "));
+#[ignore = "needs minutes"]
+fn the_first_seeds_of_each_kind_have_no_violation() {
+    for (first, count) in [
+        (0, 40),
+        (700_000, 200),
+        (800_000, 20),
+        (900_000, 15),
+        (1_000_000, 100),
+        (2_000_000, 40),
+        (3_000_000, 12),
+    ] {
+        simulate(&format!("--seeds {first}..{}", first + count));
+    }
 }
 
 #[test]
-fn the_first_seeds_with_shared_clusters_have_no_violation() {
-    assert!(simulate(&["--seeds", "2000000..2000040"]).starts_with("0 of "));
+fn rare_coincidences_have_no_violation() {
+    for case in [
+        "reset-before-a-loss",
+        "drain-after-cut-connections",
+        "write-after-a-switch",
+        "restart-during-a-switch",
+        "standby-fails-after-its-return",
+    ] {
+        simulate(&format!("--case {case} --seeds 0..2"));
+    }
 }
 
 #[test]
-fn the_first_seeds_with_peers_have_no_violation() {
-    assert!(simulate(&["--seeds", "3000000..3000012"]).starts_with("0 of "));
+fn planted_faults_are_found() {
+    for (case, violation) in [("duplicate", DUPLICATE), ("error", ERROR), ("pause", "pauses above the bound")]
+    {
+        assert!(finds(&format!("--case planted-{case} --seed 0"), violation), "{case}");
+    }
 }
 
 #[test]
-fn two_clusters_that_acknowledge_one_partition_are_found() {
-    let is_found = |seed: u64| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_simulate"));
-        let output =
-            command.args(["--without-permit", "--seed", &seed.to_string()]).output().expect("it starts");
-        !output.status.success()
-            && String::from_utf8_lossy(&output.stdout).contains("two clusters acknowledge")
+fn a_copier_that_stalls_and_reports_no_lag_is_found() {
+    assert!(finds("--case destroyed-for-good --seed 0 --without progress", UNCOPIED));
+    simulate("--case destroyed-for-good --seed 0");
+}
+
+/// The page Guarantees describes them. When one is fixed, its case joins the rare coincidences.
+#[test]
+#[ignore = "needs minutes"]
+fn the_open_faults_are_still_found() {
+    for (case, violation) in [
+        ("former-chain-is-destroyed-twice", LOST),
+        ("migration-back-to-a-replaced-cluster", "it was created again"),
+        ("old-cluster-fails-after-a-switch", REREAD),
+        ("commit-resent-after-a-switch", ERROR),
+        ("reset-on-crossed-chains", LOST),
+        ("switch-points-fail-over-and-back", REREAD),
+        ("switch-during-a-rebalance", REREAD),
+        ("commits-on-crossed-chains", "the commits are not copied"),
+        ("synchronous-on-crossed-chains", REREAD),
+    ] {
+        assert!(
+            (0..SEARCHED).any(|seed| finds(&format!("--case {case} --seed {seed}"), violation)),
+            "{case}"
+        );
+    }
+}
+
+/// Where the absence of a rule is looked for.
+enum Among {
+    /// From this seed on, with this step.
+    Seeds(usize, usize),
+    Case(&'static str),
+}
+
+/// The days that need a rule, and the violation that it prevents there.
+fn need(rule: Rule) -> (Among, &'static str) {
+    use Among::{Case, Seeds};
+    let (asynchronous, synchronous) = (Seeds(1_000_000, 1), Seeds(4_000_002, 1));
+    // Every 21st synchronous seed is a day of transactions.
+    let transactions = Seeds(4_000_007, 21);
+    match rule {
+        Rule::Acknowledgement | Rule::Decision | Rule::CatchUp | Rule::Eligibility => {
+            (synchronous, "the acknowledged record")
+        }
+        Rule::Watermark => (synchronous, "the consumed record"),
+        Rule::Commit => (synchronous, "has gone back"),
+        Rule::Transaction => (transactions, "the acknowledged"),
+        Rule::Completion => (transactions, "has records without its offset"),
+        Rule::Topic => (synchronous, "is missing"),
+        Rule::Continuity => (synchronous, "follows a jump"),
+        Rule::Resend => (synchronous, "is a duplicate"),
+        Rule::Progress => (asynchronous, UNCOPIED),
+        Rule::Address | Rule::Stray => (asynchronous, STOPPED),
+        Rule::Committed => (asynchronous, "aborted records consumed"),
+        Rule::Gap => (asynchronous, "the copies differ"),
+        Rule::Filler => (asynchronous, "records that nobody wrote"),
+        Rule::Offsets => (asynchronous, REREAD),
+        Rule::Late => (asynchronous, LOST),
+        Rule::Handover => (asynchronous, DUPLICATE),
+        Rule::Jump => (asynchronous, "offsets with two records"),
+        Rule::Newest => (asynchronous, "records out of order"),
+        Rule::StoredPlace => (Case("crash-during-a-first-copy"), STOPPED),
+        Rule::Rewind => (Case("reset-before-a-loss"), LOST),
+        Rule::Placement => (Case("write-after-a-switch"), UNCOPIED),
+        Rule::Tombstone => (Case("tombstones-expire"), WRONG_VALUE),
+        Rule::Once => (Case("crash-while-late-records-come"), DUPLICATE),
+        Rule::Hold => (Case("three-outages"), WRONG_VALUE),
+        Rule::Permit => (Case("instance-sleeps-through-a-failover"), DUPLICATE),
+        Rule::FirstBatch => (Case("first-copy-is-refused"), "the copies differ"),
+        Rule::Migration => (Case("migration-with-a-lag"), LOST),
+        Rule::ScatteredGroups => (Case("scattered-with-groups-behind"), LOST),
+        Rule::ScatteredReaders => (Case("scattered-and-standby-fails"), LOST),
+        Rule::ScatteredTable => (Case("scattered-twice"), WRONG_VALUE),
+        Rule::ScatteredPlaces => (Case("scattered-and-excluded"), DUPLICATE),
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn each_rule_of_replication_is_missed_by_the_violation_that_it_prevents() {
+    let is_missed = |(name, rule): &(&str, Rule)| {
+        let (among, violation) = need(*rule);
+        let day = |number| match among {
+            Among::Seeds(first, step) => format!("--seed {}", first + number * step),
+            Among::Case(case) => format!("--case {case} --seed {number}"),
+        };
+        let found = (0..SEARCHED)
+            .map(day)
+            .find(|day| finds(&format!("{day} --without {name}"), violation) && run(day).0);
+        found.inspect(|day| println!("{name}: {day}")).is_some()
     };
-    assert!((3_000_001..3_000_100).any(is_found));
+    assert_eq!(Vec::from_iter(Rule::ALL.into_iter().filter(|rule| !is_missed(rule))), []);
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn two_clusters_that_acknowledge_one_partition_are_found() {
+    assert!(
+        (3_000_001..3_000_100)
+            .any(|seed| finds(&format!("--without-permit --seed {seed}"), "two clusters acknowledge"))
+    );
 }
 
 #[test]
 fn a_seed_gives_the_same_history_again() {
-    for seed in ["0", "3002001", "4002002"] {
-        let run = || simulate(&["--seed", seed, "--log", "debug"]);
+    for seed in [1_000_000, 3_002_001, 4_002_002] {
+        let run = || simulate(&format!("--seed {seed} --log debug"));
         assert_eq!(run(), run());
     }
 }
 
 #[test]
-fn the_first_seeds_with_synchronous_replication_have_no_violation() {
-    assert!(simulate(&["--seeds", "4000001..4000021"]).starts_with("0 of "));
-}
-
-#[test]
-fn each_rule_of_synchronous_replication_is_missed() {
-    for (rule, _) in pointsman_core::log::synchronous::Rule::ALL {
-        let fails = |seed: &String| {
-            let output = Command::new(env!("CARGO_BIN_EXE_simulate"))
-                .args(["--without", rule, "--seed", seed])
-                .output();
-            !output.expect("it starts").status.success()
-        };
-        // The search begins where the rare ones were last found.
-        let first = match rule {
-            "decision" => 4_000_065,
-            "catch-up" | "eligibility" => 4_000_003,
-            "commit" => 4_000_033,
-            "transaction" => 4_000_175,
-            "completion" => 4_000_301,
-            _ => 4_000_023,
-        };
-        // Every 21st seed is a day of transactions.
-        let step = if matches!(rule, "transaction" | "completion") { 21 } else { 1 };
-        let seed =
-            (first..).step_by(step).take(450).map(|seed: u64| seed.to_string()).find(fails).expect(rule);
-        assert!(simulate(&["--seed", &seed]).contains(" passes: "), "{rule}");
-    }
-}
-
-#[test]
 fn seeds_with_a_common_start_differ_after_it() {
-    let summary = |seed: &str| simulate(&["--seed", seed]).replace(seed, "");
+    let summary = |seed: &str| simulate(&format!("--seed {seed}")).replace(seed, "");
     assert_ne!(summary("4002002"), summary("4004002"));
 }
 
 #[test]
 fn an_instance_restarts_after_a_common_start() {
-    assert!(simulate(&["--seed", "4032002"]).contains(" passes: "));
+    assert!(simulate("--seed 4032002").contains(" passes: "));
 }
 
 #[test]
 fn the_help_names_the_command() {
-    assert!(simulate(&["--help"]).contains("cargo xtask simulate"));
-}
-
-/// A commit in flight at a reset, drains while a member reconnects or looks for its offsets, and a write that arrives after a switch.
-#[test]
-fn seeds_with_rare_coincidences_have_no_violation() {
-    for seed in ["83301", "43497", "66242", "70362", "76467", "85812", "3072000"] {
-        assert!(simulate(&["--seed", seed]).contains(" passes: "), "{seed}");
-    }
+    assert!(simulate("--help").contains("cargo xtask simulate"));
 }

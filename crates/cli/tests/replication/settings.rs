@@ -123,7 +123,7 @@ fn topics_follow_the_defaults_of_their_brokers_after_a_switch() {
     world.switch(SECONDARY);
 
     world.restart(|world| {
-        world.direct.iter().for_each(|cluster| cluster.set_default(DEFAULT_RETENTION, MONTH))
+        world.direct.iter().for_each(|cluster| cluster.set_default(DEFAULT_RETENTION, MONTH));
     });
 
     world.append(ORDERS, "b");
@@ -149,7 +149,11 @@ fn a_shorter_default_is_overridden_on_its_cluster_until_it_is_raised() {
 
 #[test]
 fn users_can_shorten_and_remove_a_setting_on_any_active_cluster() {
-    let world = World::copied(3, "a");
+    let mut world = World::new(3);
+    // The settings get half of this time, also on a busy machine.
+    world.main = world.main.replace("hold: 1s", "hold: 1s, catch_up: 20s");
+    let world = world.start();
+    world.write_copied(ORDERS, "a");
     world.client.set(ORDERS.0, RETENTION, "3600000");
     world.switch(SECONDARY);
     world.append(ORDERS, "b");

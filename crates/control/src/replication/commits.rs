@@ -14,7 +14,7 @@ use crate::kafka::{
 use pointsman_core::{
     Now,
     fleet::facts::Fact,
-    log::{ClusterId, Entry, Stamp},
+    log::{ClusterId, Entry, Rule, Stamp},
     support::error::UNKNOWN_MEMBER_ID,
 };
 use std::{
@@ -177,7 +177,7 @@ impl Follower {
                 copied_commit(link, &log, commit, found.get(&log).cloned()).map(|commit| (log, commit)),
             );
         }
-        if changed.is_empty() {
+        if changed.is_empty() || !Rule::Offsets.holds() {
             return Ok(());
         }
         let (side, mut admin) = self.target.of(group).await?;

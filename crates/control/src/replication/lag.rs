@@ -6,7 +6,7 @@ use crate::kafka::Log;
 use pointsman_core::{
     Now,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
-    log::{self, OPEN},
+    log::{self, OPEN, Rule},
     observe::replication::{CopyProgress, CopyState, TopicCopy},
 };
 use std::{
@@ -56,6 +56,9 @@ pub(super) async fn run(link: Arc<Link>) {
 
 /// See [`Copier::caught_up`](super::Copier::caught_up).
 pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+    if !Rule::Handover.holds() {
+        return Ok(());
+    }
     let (begun, mut why) = (link.now(), "the end offsets are not known".to_owned());
     link.commits_due.notify_one();
     let copied = async {
@@ -85,12 +88,18 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
                 .await,
         );
     };
-    let (copied, ..) = tokio::join!(
+    let (copied, _, settings) = tokio::join!(
         timeout(patience, copied),
         timeout(patience / 2, deleted),
-        timeout(ENDS_WAIT, copy_settings(&link))
+        timeout(ENDS_WAIT.max(patience / 2), copy_settings(&link))
     );
     copied.map_err(|_| why)?;
+    if settings.is_err() {
+        tracing::warn!(
+            cluster = &*link.target.cluster.name,
+            "the switch goes on before all settings of topics are compared; check those that you have changed just before it"
+        );
+    }
     // The old cluster is asked for commits too, so this only matters if that is lost next.
     let mut commits = link.commits_copied.subscribe();
     drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
@@ -184,6 +193,7 @@ impl Standing {
         let start = link.starts(key, start.unwrap_or(0));
         let (first, end) = (log.rest_from(0, start).first, log.open().number(end.unwrap_or(0)));
         let (copied, is_whole) = (copied.unwrap_or(0).max(first), places.is_some_and(|of| of.is_whole));
+        let copied = if Rule::Progress.holds() { copied } else { end };
         let state = match () {
             () if matches!(partition.fault, Some(Fault::Lasting(_))) => CopyState::Stopped,
             () if places.is_some_and(|of| of.diverged.is_some()) => CopyState::Rejoining,

@@ -10,7 +10,7 @@ use pointsman_core::{
     Now,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
     log::{
-        ClusterId, OPEN, Places, Span,
+        ClusterId, OPEN, Places, Rule, Span,
         copy::{Cursor, Fetched, Packed, Packing},
     },
 };
@@ -240,7 +240,7 @@ impl Lane {
     /// Returns the partitions with records.
     async fn fetch(&mut self) -> Result<Vec<(Log, Fetched)>, Fault> {
         let (wanted, bytes) = (self.wanted(), self.fetch_bytes());
-        if wanted.is_empty() {
+        if wanted.is_empty() || !Rule::Progress.holds() {
             sleep(Duration::from_millis(WAIT_MS.into())).await;
             return Ok(Vec::new());
         }
@@ -429,8 +429,8 @@ impl Lane {
             self.link.edit(log, |known| known.cursor = Some(Cursor { run: None, ..of.cursor }));
         }
         match self.link.target.part(answer) {
-            Ok(offset) if offset == of.cursor.offset => {
-                let count = after.offset - offset;
+            Ok(offset) if offset == of.cursor.offset || !Rule::Placement.holds() => {
+                let count = after.offset - of.cursor.offset;
                 of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
                 (of.cursor, of.active_at, of.idle_after) = (after, self.link.now(), IDLE_AFTER);
                 of.mark(&self.link, log);

@@ -10,7 +10,7 @@ use crate::kafka::Log;
 use pointsman_core::{
     limits::{COPY_LATE_BYTES, COPY_REQUEST},
     log::{
-        OPEN, Span,
+        OPEN, Rule, Span,
         copy::{FetchedBatch, LateRecords},
     },
 };
@@ -52,7 +52,9 @@ pub(super) async fn run(link: Arc<Link>) {
         for (log, owner) in all {
             let Owner::Late(place, is_table, batch_bytes) = owner else { continue };
             match deliverer.prepare(&log, place, (is_table, batch_bytes)).await {
-                Ok(delivery) if is_table && delivery.records.count() > 0 => tables.push(delivery),
+                Ok(delivery) if is_table && delivery.records.count() > 0 && Rule::Hold.holds() => {
+                    tables.push(delivery);
+                }
                 Ok(delivery) => link.give_back(&log, deliverer.write(&delivery, None).await),
                 Err(fault) => link.give_back(&log, Err(fault)),
             }

@@ -15,7 +15,7 @@ use crate::kafka::Log;
 use pointsman_core::{
     Now,
     log::{
-        self, Deletion, OPEN, Places, Span,
+        self, Deletion, OPEN, Places, Rule, Span,
         copy::{Cursor, Fetched, Packing},
     },
 };
@@ -343,7 +343,7 @@ impl Survey {
 
     /// After this lag the source may have removed tombstones that the copy has not got. Their keys would return at a switch.
     fn longest_lag(&self, topic: &str) -> Option<Duration> {
-        Some(self.configured.get(topic)?.1.tombstones?.max(REBUILT_AFTER))
+        Some(self.configured.get(topic)?.1.tombstones?.max(REBUILT_AFTER)).filter(|_| Rule::Tombstone.holds())
     }
 
     /// Creates the topics and partitions with late records that a failover has kept from reaching the active cluster.
@@ -389,7 +389,11 @@ impl Found<'_> {
 
     /// Ends the copy with these places. Behind a span they stay as they are, or the copy would count as further records.
     fn stop(&self, why: &str, after: Option<Places>) -> Result<Next, Fault> {
-        match self.log.places(self.link.target.id).filter(|of| self.log.end_on(of.cluster).is_some()) {
+        match self
+            .log
+            .places(self.link.target.id)
+            .filter(|of| self.log.end_on(of.cluster).is_some() && Rule::ScatteredPlaces.holds())
+        {
             None => Ok(Next::Store(after)),
             Some(places) if places.is_whole => Ok(Next::Store(Some(places.partial()))),
             Some(_) => Err(Fault::Lasting(why.into())),

@@ -1,7 +1,7 @@
 //! A switch of a replicated log: the places of the target become its spans, and the spans become places.
 
 use super::{
-    ChainSwitch, Holding, Log, Logs, OPEN, Places, Span,
+    ChainSwitch, Holding, Log, Logs, OPEN, Places, Rule, Span,
     switch::{ROOM, SCREENED},
 };
 use crate::cluster::LogOffsets;
@@ -76,7 +76,7 @@ impl ChainSwitch {
             }
         }
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
-        if is_in_sync && (is_new || settled.is_some()) {
+        if (is_in_sync && (is_new || settled.is_some())) || !Rule::Jump.holds() {
             first = shared.max(log.open().first);
         } else if (settled.is_none() || self.has_overdue_copies) && target.open().is_some() && first > shared
         {

@@ -6,8 +6,8 @@ use crate::{
     groups::Groups,
     limits::MAX_GENERATION,
     log::{
-        Blocked, ClusterId, Clusters, Generation, Log, Logs, OPEN, Outage, Passed, Position, Reading, Span,
-        Tails, Topics, migration::ChainCommits, mirror::Mirror,
+        Blocked, ClusterId, Clusters, Generation, Log, Logs, OPEN, Outage, Passed, Position, Reading, Rule,
+        Span, Tails, Topics, migration::ChainCommits, mirror::Mirror,
     },
 };
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -111,7 +111,7 @@ impl OneLog {
                 .depth(*record, |on| outage.start(on, (topic, partition), self.start(on, topic, partition)));
             let (is_table, is_passed) =
                 (self.topics.is_table(topic), self.passed.has(topic, partition, *record));
-            (log.is_replicated()
+            ((log.is_replicated() && Rule::ScatteredReaders.holds())
                 || !outage.lets_pass(Blocked { depth, since, was_here, is_table, is_passed }))
             .then_some(outage)
         };

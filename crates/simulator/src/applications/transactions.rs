@@ -1,11 +1,13 @@
-//! A transactional producer and a `read_committed` reader of one partition. Each request goes to a random instance, as behind a load balancer.
+//! A transactional producer whose transactions have a record in each partition, and `read_committed` readers.
+//!
+//! Each request goes to a random instance, as behind a load balancer.
 
-use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error};
+use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error, id_of, record};
 use crate::{machine::Machine, sys};
 use bytes::Bytes;
 use pointsman_core::log::copy::Fetched;
 use pointsman_sandbox::client::{
-    batch::{Record, Stamp, decode, encode},
+    batch::{Stamp, decode, encode},
     codes,
     connection::Connection,
 };
@@ -14,8 +16,15 @@ use pointsman_testkit::{
     rng::Rng,
 };
 use pointsman_wire::{Struct, Value, batch::TRANSACTIONAL, builder::restamp};
-use std::{collections::BTreeMap, time::Duration};
-use tokio::time::sleep;
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
 
 /// A key and a version.
 type Api = (i16, i16);
@@ -28,24 +37,32 @@ const ADD_PARTITIONS: Api = (24, 3);
 const END_TXN: Api = (26, 3);
 const CONCURRENT_TRANSACTIONS: i16 = 51;
 const ID: &str = "payer";
-const RECORDS: usize = 2;
-const ATTEMPTS: usize = 5;
+/// With the backoff that is `max.block.ms` of Java.
+const ATTEMPTS: usize = 300;
+const TIMEOUT_MS: u16 = 10_000;
 const BACKOFF: Duration = Duration::from_millis(200);
 
 struct Client {
     topic: String,
+    partitions: u16,
     notes: Notes,
     addresses: Vec<String>,
     connections: BTreeMap<usize, Connection>,
+    loses_answer: Arc<AtomicBool>,
     rng: Rng,
 }
 
 impl Applications {
     /// Starts the producer. After an error it fences its transaction with a new epoch, as a restarted application does.
     pub(crate) fn start_transactions(&self, machine: &mut Machine, topic: &Topic, rng: Rng) {
-        self.day().topics[topic.index].writers.push(Writer { name: ID.into(), ..Writer::default() });
+        self.day().topics[topic.index].writers.push(Writer {
+            name: ID.into(),
+            is_idempotent: true,
+            ..Writer::default()
+        });
+        self.day().topics[topic.index].transaction_timeout = Duration::from_millis(TIMEOUT_MS.into());
         let (mut client, mut pace, deliveries) =
-            (self.raw_client(topic, rng), self.pace.subscribe(), self.deliveries.clone());
+            (self.raw_client(topic, 0, rng), self.pace.subscribe(), self.deliveries.clone());
         machine.spawn(WRITERS, async move {
             let mut producer = None;
             for number in 0.. {
@@ -54,32 +71,50 @@ impl Applications {
                 producer = result
                     .inspect_err(|why| client.notes.writer(|writer| writer.errors.push(error(why, false))))
                     .ok();
-                sleep(client.rng.ms(0, 1_000)).await;
+                let is_burst = matches!(*pace.borrow(), Pace::BurstUntil(end) if sys::now() < end);
+                drop(timeout(client.rng.ms(0, if is_burst { 0 } else { 1_500 }), pace.changed()).await);
             }
         });
     }
 
-    pub(crate) fn read_transactions(&self, machine: &mut Machine, topic: &Topic, rng: Rng) {
-        let reader =
-            Reader { name: topic.name.clone(), started: sys::now(), partitions: 1, ..Reader::default() };
-        self.day().topics[topic.index].readers.push(reader);
-        let mut client = self.raw_client(topic, rng);
-        machine.spawn::<()>(READERS, async move {
-            let mut next = 0;
-            loop {
-                next = client.fetch(next).await.inspect_err(|why| crate::log::note(why)).unwrap_or(next);
-                sleep(BACKOFF).await;
-            }
+    pub(crate) fn read_transactions(&self, machine: &mut Machine, topic: &Topic, mut rng: Rng) {
+        let readers = &mut self.day().topics[topic.index].readers;
+        for partition in 0..topic.partitions {
+            let mut client = self.raw_client(topic, readers.len(), Rng::new(rng.bits()));
+            machine.spawn::<()>(READERS, async move {
+                let mut next = 0;
+                loop {
+                    next = client
+                        .fetch(partition, next)
+                        .await
+                        .inspect_err(|why| crate::log::note(why))
+                        .unwrap_or(next);
+                    sleep(client.rng.ms(0, 50)).await;
+                }
+            });
+        }
+        let name = format!("{}.assign-{}", topic.name, readers.len());
+        readers.push(Reader {
+            name,
+            started: sys::now(),
+            partitions: topic.partitions.into(),
+            ..Reader::default()
         });
     }
 
-    fn raw_client(&self, topic: &Topic, rng: Rng) -> Client {
-        let notes = Notes { day: self.day.clone(), topic: topic.index, client: 0 };
+    pub(crate) fn lose_commit_answer(&self) {
+        self.loses_answer.store(true, Relaxed);
+    }
+
+    fn raw_client(&self, topic: &Topic, client: usize, rng: Rng) -> Client {
+        let notes = Notes { day: self.day.clone(), topic: topic.index, client };
         Client {
             topic: topic.name.clone(),
+            partitions: topic.partitions,
             notes,
             addresses: self.setup.bootstrap(),
             connections: BTreeMap::new(),
+            loses_answer: self.loses_answer.clone(),
             rng,
         }
     }
@@ -92,18 +127,22 @@ impl Client {
             Some(producer) => producer,
             None => self.init().await?,
         };
-        let topic = Struct::new().with("Name", &*self.topic).with("Partitions", vec![Value::from(0)]);
+        let topic = Struct::new()
+            .with("Name", &*self.topic)
+            .with("Partitions", Vec::from_iter((0..i32::from(self.partitions)).map(Value::from)));
         let add = Struct::new()
             .with("V3AndBelowTransactionalId", ID)
             .with("V3AndBelowProducerId", producer.id)
             .with("V3AndBelowProducerEpoch", producer.epoch)
             .with("V3AndBelowTopics", vec![topic]);
         self.call(ADD_PARTITIONS, &add).await?;
-        for _ in 0..RECORDS {
-            self.produce(producer, number).await?;
-            producer.sequence += 1;
-            sleep(self.rng.ms(0, 200)).await;
+        for partition in 0..self.partitions {
+            self.produce(producer, partition, number).await?;
+            if self.rng.chance(40) {
+                sleep(self.rng.ms(0, 200)).await;
+            }
         }
+        producer.sequence += 1;
         let end = Struct::new()
             .with("TransactionalId", ID)
             .with("ProducerId", producer.id)
@@ -112,32 +151,39 @@ impl Client {
             return self.call(END_TXN, &end.with("Committed", false)).await.map(|_| producer);
         }
         self.set_outcome(Outcome::Unknown);
-        self.call(END_TXN, &end.with("Committed", true)).await?;
+        let commit = end.with("Committed", true);
+        if self.loses_answer.swap(false, Relaxed) {
+            self.send(END_TXN, &commit).await;
+            sleep(BACKOFF * 5).await;
+        }
+        self.call(END_TXN, &commit).await?;
         self.set_outcome(Outcome::Acknowledged(sys::now()));
         Ok(producer)
     }
 
     async fn init(&mut self) -> Result<Stamp, String> {
         self.call(FIND_COORDINATOR, &Struct::new().with("Key", ID).with("KeyType", 1)).await?;
-        let request = Struct::new().with("TransactionalId", ID).with("TransactionTimeoutMs", 10_000);
+        let request =
+            Struct::new().with("TransactionalId", ID).with("TransactionTimeoutMs", i32::from(TIMEOUT_MS));
         let answer = self.call(INIT_PRODUCER_ID, &request).await?;
         Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 })
     }
 
     /// The record counts as aborted until a commit is sent.
-    async fn produce(&mut self, producer: Stamp, number: u64) -> Result<Struct, String> {
-        let id = format!("{ID}#{number}.{}", producer.sequence);
-        let mut batch = encode(&[Record::now(None, Some(id.clone().into()))], producer).to_vec();
-        restamp(&mut batch, 0, TRANSACTIONAL);
+    async fn produce(&mut self, producer: Stamp, partition: u16, number: u64) -> Result<Struct, String> {
         let write = Write {
-            key: id.clone(),
-            id,
+            id: format!("{ID}#{number}.{partition}"),
+            key: format!("{ID}/{partition}"),
+            partition: partition.into(),
             transaction: Some(number),
+            sent: sys::now(),
             outcome: Outcome::Aborted,
             ..Write::default()
         };
-        self.notes.writer(|writer| writer.writes.push(write));
-        let partition = Struct::new().with("Index", 0).with("Records", Bytes::from(batch));
+        let mut batch = encode(&[record(&write, 8)], producer).to_vec();
+        restamp(&mut batch, 0, TRANSACTIONAL);
+        self.notes.add(write);
+        let partition = Struct::new().with("Index", i32::from(partition)).with("Records", Bytes::from(batch));
         let topic = Struct::new().with("Name", &*self.topic).with("PartitionData", vec![partition]);
         let request = Struct::new().with("TransactionalId", ID).with("Acks", -1).with("TimeoutMs", 30_000);
         self.call(PRODUCE, &request.with("TopicData", vec![topic])).await
@@ -145,27 +191,39 @@ impl Client {
 
     fn set_outcome(&self, outcome: Outcome) {
         self.notes.writer(|writer| {
-            writer.writes.iter_mut().rev().take(RECORDS).for_each(|write| write.outcome = outcome);
+            writer
+                .writes
+                .iter_mut()
+                .rev()
+                .take(self.partitions.into())
+                .for_each(|write| write.outcome = outcome);
         });
     }
 
     /// Returns the next offset.
-    async fn fetch(&mut self, offset: i64) -> Result<i64, String> {
-        let partition =
-            Struct::new().with("Partition", 0).with("FetchOffset", offset).with("PartitionMaxBytes", 1 << 20);
+    async fn fetch(&mut self, index: u16, offset: i64) -> Result<i64, String> {
+        let partition = Struct::new()
+            .with("Partition", i32::from(index))
+            .with("FetchOffset", offset)
+            .with("PartitionMaxBytes", 1 << 20);
         let topic = Struct::new().with("Topic", &*self.topic).with("Partitions", vec![partition]);
-        let request =
-            Struct::new().with("ReplicaId", -1).with("IsolationLevel", 1).with("Topics", vec![topic]);
+        let request = Struct::new()
+            .with("ReplicaId", -1)
+            .with("MaxWaitMs", 1_000)
+            .with("MinBytes", 1)
+            .with("IsolationLevel", 1)
+            .with("Topics", vec![topic]);
         let answer = self.call(FETCH, &request).await?;
         let partition = answer.structs("Responses").flat_map(|topic| topic.structs("Partitions")).next();
         let fetched = Fetched::from(partition.ok_or("a Fetch has returned no partition")?.clone());
         let batches = fetched.batches().expect("sound batches");
-        let reads = &mut self.notes.day.lock().topics[self.notes.topic].readers[0].reads;
+        let reads = &mut self.notes.day.lock().topics[self.notes.topic].readers[self.notes.client].reads;
         for batch in batches.iter().filter(|batch| batch.is_committed) {
             for stored in decode(&Bytes::copy_from_slice(batch.bytes), offset).expect("sound records").records
             {
-                let id = String::from_utf8_lossy(&stored.record.value.unwrap_or_default()).into_owned();
-                reads.push(Read { at: sys::now(), id, partition: 0, offset: stored.offset.cast_unsigned() });
+                let (id, offset) = (id_of(&stored.record), stored.offset.cast_unsigned());
+                tracing::debug!("reader {} reads {id} at {index}/{offset}", self.notes.client);
+                reads.push(Read { at: sys::now(), id, partition: index.into(), offset, epoch: 0 });
             }
         }
         Ok(batches.last().map_or(offset, |last| last.end().max(offset)))
@@ -192,12 +250,14 @@ impl Client {
                 Connection::open(&self.addresses[at], &client(self.addresses.clone(), ID)).await.ok()?;
             self.connections.insert(at, connection);
         }
-        self.connections[&at].call(key, version, request).await.ok()
+        let answer = self.connections[&at].call(key, version, request).await;
+        tracing::debug!("API {key} of transactions at i{at}: error {:?}", answer.as_ref().map(error_code));
+        answer.ok()
     }
 }
 
 /// The first one at any depth.
-fn error_code(answer: &Struct) -> Option<i16> {
+pub(crate) fn error_code(answer: &Struct) -> Option<i16> {
     answer.fields().find_map(|(name, _)| match name.ends_with("ErrorCode") {
         true => Some(answer.i16(name)).filter(|code| *code != 0),
         false => answer.structs(name).find_map(error_code),

@@ -5,6 +5,7 @@ mod history;
 
 use crate::{
     family, log,
+    operator::is_closed,
     plan::Fault,
     setup::{Setup, Synchronous},
     stage::{PATIENCE, Stage},
@@ -22,6 +23,8 @@ const OUTPUT: &str = "output";
 const PROCESS: &str = "clients";
 /// How often each client acts before a loss.
 const STEPS: usize = 3;
+/// The time from a crash until its clients have resent their requests.
+const RECONNECT: Duration = Duration::from_millis(500);
 
 /// What happens before a loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +44,7 @@ struct Day {
     history: History,
     /// The active cluster and the standby.
     clusters: [&'static str; 2],
-    /// Pointsman has lost its memory, so duplicates and partial transactions are allowed.
+    /// An instance has died together with a cluster, so duplicates and partial transactions are allowed.
     has_crashed: bool,
     failovers: usize,
 }
@@ -128,6 +131,7 @@ impl Day {
         let (loss, calm) = (sys::now() + time, self.part_of(time / 2));
         self.stage.machine.run_for(calm);
         self.begin(trouble)?;
+        let is_recent = loss < sys::now() + RECONNECT;
         if ends_early || trouble == StandbyDies {
             let lasts = self.part_of(time - calm);
             self.stage.machine.run_for(lasts);
@@ -137,6 +141,8 @@ impl Day {
         self.heal()?;
         log::note(&format!("{} is lost", self.clusters[0]));
         self.stage.lose(self.clusters[0], hangs);
+        // A crash shortly before also loses what is known of the requests in flight.
+        self.has_crashed |= crashes || (trouble == Crash && is_recent);
         if crashes {
             self.begin(Crash)?;
         }
@@ -156,7 +162,6 @@ impl Day {
             Trouble::Cut => stage.strike(Fault::Cut { percent: 50 })?,
             Trouble::Crash => {
                 let (instance, down) = (stage.rng.below(stage.setup.instances), stage.rng.ms(0, 50));
-                self.has_crashed = true;
                 stage.strike(Fault::Crash { instance, down })?;
             }
             Trouble::Switch => {
@@ -181,11 +186,6 @@ impl Day {
     /// If the standby may not take over, the lost cluster has to return.
     fn await_failover(&mut self, must: bool) -> Result<(), String> {
         let standby = self.clusters[1];
-        let is_closed = |chain: &Value| {
-            chain["active"].is_null()
-                && chain["switches"][0]["to"].is_null()
-                && chain["one_log"]["synchronous"]["protected"] == false
-        };
         if self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain))?["active"]
             == standby
         {

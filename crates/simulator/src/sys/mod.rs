@@ -30,7 +30,7 @@ use std::{
 };
 
 /// The Unix time at which each simulation begins.
-const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+pub(crate) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// A runtime that is still busy after so many rounds has used up a millisecond. So a loop that waits for the clock ends.
 const BUSY_ROUNDS: u32 = 200;
 /// Real seconds after which the kernel ends a simulation that hangs.

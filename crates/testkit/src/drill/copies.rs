@@ -21,7 +21,6 @@ pub(super) struct Topic {
     pub(super) topic: String,
     state: String,
     pub(super) lag_records: u64,
-    pub(super) lag_seconds: u64,
     reason: Option<String>,
 }
 

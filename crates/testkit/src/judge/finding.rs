@@ -16,7 +16,7 @@ pub enum Class {
     Fault,
     /// A result of an outage that only a copy of the records on the standby can prevent.
     NeedsCopy,
-    /// Applications also see this on one Kafka cluster.
+    /// Another effect that the table of promises allows for an event.
     Tolerated,
 }
 
@@ -41,6 +41,18 @@ pub enum Kind {
     OffsetReused,
     /// A reader started during an outage, and got a record that the standby had only after its end.
     Withheld,
+    /// A record has more offsets than the events allow.
+    Duplicate,
+    /// A reader got an offset once more, and no event allows that.
+    Reread,
+    /// An application got an error that no event allows.
+    UnexpectedError,
+    /// An acknowledgement or a record took longer than the events allow.
+    Silence,
+    /// The standby lacked a record for which the copier has had the time.
+    Uncopied,
+    /// A reader lacks a record that was not copied when its cluster was lost for good.
+    Lost,
     /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`], unless the newer one follows again.
     Late,
     /// A reader of a table ran when a cluster was lost, and never got the last value of a key from before that.
@@ -49,11 +61,11 @@ pub enum Kind {
     Waited,
     /// A transactional producer had to be replaced, because only the lost cluster knows the outcome of its commit.
     CommitInDoubt,
-    /// A reader got a record once more, at any offset.
+    /// A reader got a record once more because of an event, at any offset.
     Repeated,
-    /// Records of a producer without idempotence changed places.
+    /// Records of a producer without idempotence changed places during an event.
     RetryOutOfOrder,
-    /// An application got an error that is not fatal.
+    /// An application got an error that its event allows.
     ApplicationError,
 }
 
@@ -79,6 +91,12 @@ impl Kind {
             Self::NeverWritten => (Class::Fault, "records that nobody wrote"),
             Self::OffsetReused => (Class::Fault, "offsets with two records"),
             Self::Withheld => (Class::Fault, "copied records that a reader had to wait for"),
+            Self::Duplicate => (Class::Fault, "duplicates without a cause"),
+            Self::Reread => (Class::Fault, "records read again without a cause"),
+            Self::UnexpectedError => (Class::Fault, "application errors without a cause"),
+            Self::Silence => (Class::Fault, "pauses above the bound"),
+            Self::Uncopied => (Class::Fault, "records that the copier has left behind"),
+            Self::Lost => (Class::NeedsCopy, "uncopied records lost with their cluster"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),
             Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),
             Self::Waited => (Class::NeedsCopy, "readers that got no record during an outage"),

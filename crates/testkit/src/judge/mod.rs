@@ -1,21 +1,25 @@
 //! The judge of a day: it compares what applications wrote with what applications read.
 //!
-//! It is pure, and knows neither Pointsman nor the clusters' logs. So the same rules apply to real clients, to simulated ones, and to a cluster
-//! without a proxy. Times count from any origin that all clients share.
+//! It is pure, and takes nothing from Pointsman. So the same rules apply to real clients, to simulated ones, and to a cluster without a proxy.
+//! Only an event excuses a finding, and only as far as its row of the [`promises`] says. Times count from any origin that all clients share.
 
 mod finding;
 mod outage;
+pub mod promises;
 mod reader;
 #[cfg(test)]
 mod tests;
+mod windows;
+mod writer;
 
 pub use finding::{Class, Finding, Kind};
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 use std::time::Duration;
 
 use outage::{Outage, Written};
+use promises::{Effect, Event, Mode};
 
 /// All that the applications saw.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +28,10 @@ pub struct Day {
     pub topics: Vec<Topic>,
     /// How long a response may take from a broker to the application.
     pub delay: Duration,
+    /// How long clients may take to notice the end of an event. Its window lasts so much longer.
+    pub settling: Duration,
+    /// Whether no load of a machine can stretch the times. Only then are pauses judged.
+    pub is_virtual: bool,
 }
 
 /// A topic with its clients.
@@ -31,19 +39,47 @@ pub struct Day {
 pub struct Topic {
     /// Whether it is compacted. Readers then need only the last value of each key.
     pub is_table: bool,
-    /// Whether clients see only the records of the active cluster. A reader then gets those from before its start when their cluster serves again.
-    pub strands_records: bool,
-    /// Whether the standby has a copy. An outage then excuses only the records within its lag, and no wrong value of a table.
-    pub is_replicated: bool,
-    /// The lag of the copy that was last reported before an outage, by the start of that outage. Without an entry it counts as 0.
-    pub lags: BTreeMap<Duration, Duration>,
+    /// `transaction.timeout.ms` of its producers; zero without transactions.
+    pub transaction_timeout: Duration,
     /// Its producers. No two of them use the same key.
     pub writers: Vec<Writer>,
     /// Its consumers. A group counts as one.
     pub readers: Vec<Reader>,
-    /// The times during which a cluster was lost that may have records of this topic. Each ends before that cluster answers again. They
-    /// can excuse the findings of [`Class::NeedsCopy`].
-    pub outages: Vec<Range<Duration>>,
+    /// The events that concern it.
+    pub incidents: Vec<Incident>,
+    /// With replication: what the brokers held, at least at each loss. In the order of time.
+    pub copies: Vec<Copied>,
+}
+
+/// An event of the day.
+#[derive(Clone, Debug)]
+pub struct Incident {
+    /// What happened.
+    pub event: Event,
+    /// The mode of the topic at that time.
+    pub mode: Mode,
+    /// From its beginning until the fault was over, the command done, or the standby active.
+    pub time: Range<Duration>,
+    /// For a failover: what became of the lost cluster.
+    pub loss: Option<Loss>,
+}
+
+/// The end of an outage.
+#[derive(Clone, Copy, Debug)]
+pub struct Loss {
+    /// The cluster gave no answer before this time.
+    pub until: Duration,
+    /// Its records never came back.
+    pub is_final: bool,
+}
+
+/// The records that had a copy at some time, as read from the brokers.
+#[derive(Clone, Debug)]
+pub struct Copied {
+    /// When.
+    pub at: Duration,
+    /// See [`Write::id`].
+    pub ids: HashSet<String>,
 }
 
 /// A producer.
@@ -74,6 +110,10 @@ pub struct Write {
     pub partition: u32,
     /// The number of its transaction among those of its writer.
     pub transaction: Option<u64>,
+    /// The offset in its acknowledgement, if that is known.
+    pub offset: Option<u64>,
+    /// When the library got it.
+    pub sent: Duration,
     /// What its application knows.
     pub outcome: Outcome,
 }
@@ -103,12 +143,23 @@ pub struct Reader {
     pub partitions: u32,
     /// When it was last reset to the beginning. It has to read everything after that.
     pub rewound: Option<Duration>,
+    /// `None`: it assigns its partitions itself, and so never goes back.
+    pub group: Option<Group>,
     /// For a group whose commits are known: the time, partition and offset of each.
     pub commits: Option<Vec<(Duration, u32, u64)>>,
     /// Its records, in the order in which it got them.
     pub reads: Vec<Read>,
     /// The errors that its application got.
     pub errors: Vec<Error>,
+}
+
+/// The settings of a consumer group that bound its repeats and pauses.
+#[derive(Clone, Copy, Debug)]
+pub struct Group {
+    /// `auto.commit.interval.ms`.
+    pub commit_interval: Duration,
+    /// `session.timeout.ms`.
+    pub session_timeout: Duration,
 }
 
 /// A record that was consumed.
@@ -122,6 +173,8 @@ pub struct Read {
     pub partition: u32,
     /// Its offset.
     pub offset: u64,
+    /// Where each cluster counts its own offsets: the leader epoch, which tells the clusters apart. Otherwise 0.
+    pub epoch: i32,
 }
 
 /// An error that an application got.
@@ -153,7 +206,7 @@ struct Evidence<'a> {
     topic: &'a Topic,
     written: Written<'a>,
     outages: Vec<Outage<'a>>,
-    delay: Duration,
+    day: &'a Day,
 }
 
 impl Day {
@@ -161,8 +214,8 @@ impl Day {
     pub fn judge(&self) -> Vec<Verdict> {
         let mut verdicts = Vec::new();
         for topic in &self.topics {
-            let (evidence, mut offsets) = (Evidence::new(topic, self.delay), HashMap::new());
-            verdicts.extend(topic.writers.iter().map(|writer| evidence.judge_writer(writer)));
+            let (evidence, mut offsets) = (Evidence::new(topic, self), reader::Offsets::default());
+            verdicts.extend(topic.writers.iter().map(|each| writer::judge(&evidence, each)));
             verdicts.extend(topic.readers.iter().map(|each| reader::judge(&evidence, each, &mut offsets)));
         }
         verdicts
@@ -170,34 +223,39 @@ impl Day {
 }
 
 impl<'a> Evidence<'a> {
-    fn new(topic: &'a Topic, delay: Duration) -> Self {
+    fn new(topic: &'a Topic, day: &'a Day) -> Self {
         let mut written = Written::new();
         for (number, writer) in topic.writers.iter().enumerate() {
             written
                 .extend(writer.writes.iter().enumerate().map(|(index, write)| (&*write.id, (number, index))));
         }
-        let outages = topic.outages.iter().map(|time| Outage::new(time, delay, topic, &written)).collect();
-        Self { topic, written, outages, delay }
+        let outage = |incident| Outage::of(incident, day.delay, topic, &written);
+        let outages = topic.incidents.iter().filter_map(outage).collect();
+        Self { topic, written, outages, day }
     }
 
-    fn judge_writer(&self, writer: &Writer) -> Verdict {
-        let acknowledged = || writer.writes.iter().filter_map(Write::acknowledged);
-        let mut verdict = Verdict::new(&writer.name, acknowledged().collect());
-        for error in &writer.errors {
-            let is_in_doubt =
-                error.is_fatal && self.outages.iter().any(|outage| outage.explains_doubt(writer, error.at));
-            verdict.add(if is_in_doubt { Kind::CommitInDoubt } else { error.kind() }, || error.text());
+    /// `effect`: the one that would allow this client an error.
+    fn kind_of(&self, error: &Error, effect: Effect) -> Kind {
+        match error.is_fatal {
+            true => Kind::Dead,
+            false if self.allows_error(effect, error.at) => Kind::ApplicationError,
+            false => Kind::UnexpectedError,
         }
-        if acknowledged().all(|at| at < writer.alive_at) {
-            verdict.add(Kind::Dead, || format!("no acknowledgement after {:.1?}", writer.alive_at));
-        }
-        verdict
+    }
+
+    fn is_destroyed(&self, write: &Write) -> bool {
+        self.outages.iter().any(|outage| outage.has_destroyed(write))
     }
 }
 
 impl Write {
     fn is_aborted(&self) -> bool {
         self.outcome == Outcome::Aborted
+    }
+
+    /// The time in which its producer may have sent it, as far as that is known at this time.
+    fn flight(&self, now: Duration) -> Range<Duration> {
+        self.sent..self.acknowledged().unwrap_or(now)
     }
 
     fn acknowledged(&self) -> Option<Duration> {
@@ -209,10 +267,6 @@ impl Write {
 }
 
 impl Error {
-    fn kind(&self) -> Kind {
-        if self.is_fatal { Kind::Dead } else { Kind::ApplicationError }
-    }
-
     fn text(&self) -> String {
         format!("at {:.1?}: {}", self.at, self.message)
     }

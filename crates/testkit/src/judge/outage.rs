@@ -1,17 +1,14 @@
-//! What the loss of a cluster explains. The evidence is where readers stood, not how long anything took.
+//! What the loss of a cluster explains. The evidence is where readers stood and what brokers held, not how long anything took.
 
 use std::collections::HashMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Reader, Topic, Write, Writer};
+use super::promises::{Effect, Promise};
+use super::{Copied, Incident, Reader, Topic, Write, Writer};
 
 /// The end of a lost log is known from a poll each second. Nobody can wait for the records behind it.
 const UNPOLLED: Duration = Duration::from_millis(1_100);
-/// The time from a loss until producers have resent what was in flight. It covers a restart of Pointsman.
-const RESENT_WITHIN: Duration = Duration::from_secs(20);
-/// How much a reported lag can understate: ends are polled each second, the lag is measured each second, and it is rounded down.
-const UNREPORTED: Duration = Duration::from_secs(3);
 /// The time that a new reader has for joining its group and reading the copied history.
 const READ_WITHIN: Duration = Duration::from_secs(5);
 
@@ -29,13 +26,15 @@ pub(super) type Written<'a> = HashMap<&'a str, (usize, usize)>;
 
 /// An outage of a topic, with the positions of its readers.
 pub(super) struct Outage<'a> {
-    time: &'a Range<Duration>,
+    pub(super) time: Range<Duration>,
+    pub(super) promise: &'static Promise,
+    /// From the loss until the standby was active.
+    failover: Range<Duration>,
+    is_final: bool,
     /// The last time at which the lost cluster's acknowledgement can reach an application.
     pub(super) last_answer: Duration,
-    /// With replication the standby has what was acknowledged before this time.
-    copied_until: Option<Duration>,
-    /// Whether the standby had a copy at all. A lag of [`Duration::MAX`] says that this is not known.
-    pub(super) has_copy: bool,
+    /// With replication: what the standby had at the loss.
+    copied: Option<&'a Copied>,
     /// The readers that ran at the loss, as they were then.
     running: Vec<Progress<'a>>,
     /// The readers that started from the beginning during the outage, as they were at its end.
@@ -52,20 +51,23 @@ struct Progress<'a> {
 }
 
 impl<'a> Outage<'a> {
-    pub(super) fn new(time: &'a Range<Duration>, delay: Duration, topic: &'a Topic, ids: &Written) -> Self {
+    pub(super) fn of(incident: &Incident, delay: Duration, topic: &'a Topic, ids: &Written) -> Option<Self> {
+        let loss = incident.loss?;
+        let time = incident.time.start..loss.until;
         let running = topic.readers.iter().filter(|reader| reader.started < time.start);
         let starting = topic.readers.iter().filter(|r| time.contains(&r.started) && !r.starts_at_end);
-        let lag = topic.lags.get(&time.start).copied().unwrap_or_default().saturating_add(UNREPORTED);
-        Self {
-            time,
-            copied_until: topic.is_replicated.then(|| time.start.saturating_sub(lag)),
-            has_copy: topic.is_replicated && lag < Duration::MAX,
+        Some(Self {
+            promise: incident.promise(),
+            failover: incident.time.clone(),
+            is_final: loss.is_final,
+            copied: topic.copies.iter().rfind(|copied| copied.at <= time.start),
             last_answer: time.start + delay,
             running: running
                 .map(|reader| Progress::new(reader, time.start, ids).rewound(time.start, ids))
                 .collect(),
             starting: starting.map(|reader| Progress::new(reader, time.end, ids)).collect(),
-        }
+            time,
+        })
     }
 
     /// Whether a record that was read at `at` may stand behind newer ones. `is_tail`: its reader's log begins with an older one.
@@ -79,17 +81,49 @@ impl<'a> Outage<'a> {
             |starting: &Progress| !starting.is_before(place) && starting.had.get(&*write.id) != Some(&true);
         let is_unpolled = write.acknowledged().is_none_or(|at| at + UNPOLLED >= self.time.start);
         let may_move = is_unpolled
-            || self.copied_until.is_some()
             || self.running.iter().any(was_needed)
             || (is_tail && !self.starting.iter().any(has_skipped));
-        at >= self.time.start && self.may_strand(write) && may_move
+        let is_unread = self.promise.allows(Effect::UnreadLate) && self.may_hold(write) && may_move;
+        at >= self.time.start
+            && (is_unread || (self.promise.allows(Effect::UncopiedLate) && self.may_strand(write)))
+    }
+
+    /// How many further offsets a record may have got by this time. A moved one has others on each siding.
+    pub(super) fn new_offsets(&self, write: &Write, at: Duration) -> usize {
+        if at < self.time.start {
+            0
+        } else if self.promise.allows(Effect::MovedAgain) && self.may_hold(write) {
+            usize::MAX
+        } else {
+            // The lost cluster may also have a record that it has not acknowledged.
+            let is_uncopied =
+                !self.is_copied(write) && (self.may_hold(write) || self.has_interrupted(write, at));
+            (self.promise.allows(Effect::UncopiedAgain) && is_uncopied).into()
+        }
+    }
+
+    /// Whether a record that was read at this time had been in flight during the failover.
+    pub(super) fn has_interrupted(&self, write: &Write, at: Duration) -> bool {
+        write.sent <= self.failover.end && write.flight(at).end >= self.failover.start
+    }
+
+    /// Whether a record may be gone for good.
+    pub(super) fn has_destroyed(&self, write: &Write) -> bool {
+        self.is_final && self.promise.allows(Effect::UncopiedLost) && self.may_strand(write)
+    }
+
+    /// Whether readers may have to wait for a record until the cluster returns.
+    pub(super) fn may_withhold(&self, write: &Write) -> bool {
+        self.promise.allows(Effect::History)
+            || (self.promise.allows(Effect::UncopiedLate) && self.may_strand(write))
     }
 
     /// Whether a reader that started during the outage passed over this record itself, after older ones. A group does so at a rejoin, once
     /// it has a commit. That excuses no other reader.
     pub(super) fn explains_own_skip(&self, reader: &Reader, write: &Write, place: Place) -> bool {
         let own = self.starting.iter().find(|starting| std::ptr::eq(starting.reader, reader));
-        self.may_strand(write)
+        self.promise.allows(Effect::UnreadLate)
+            && self.may_hold(write)
             && own.is_some_and(|own| !own.is_before(place) && own.had.get(&*write.id) == Some(&false))
     }
 
@@ -107,14 +141,10 @@ impl<'a> Outage<'a> {
             writer.writes.iter().rposition(|write| write.acknowledged().is_some_and(|time| time <= at));
         let next = writer.writes[last.map_or(0, |last| last + 1)..].iter().find(|write| !write.is_aborted());
         at >= self.time.start
+            && self.promise.allows(Effect::Fenced)
             && is_first
             && last.is_none_or(|last| self.may_hold(&writer.writes[last]))
             && next.is_some_and(|write| write.transaction.is_some() && write.acknowledged().is_none())
-    }
-
-    /// Whether a record may be on both clusters, because the lost one did not answer. Compaction can have removed it there.
-    pub(super) fn explains_resend(&self, write: &Write) -> bool {
-        write.acknowledged().is_some_and(|at| at >= self.time.start && at - self.time.start < RESENT_WITHIN)
     }
 
     /// Whether a reader that started during the outage had the time to get this record from the standby, but got it only at `at`.
@@ -126,17 +156,17 @@ impl<'a> Outage<'a> {
     }
 
     /// Whether the lost cluster may have the only copy of a record.
-    pub(super) fn may_strand(&self, write: &Write) -> bool {
+    fn may_strand(&self, write: &Write) -> bool {
         self.may_hold(write) && !self.is_copied(write)
     }
 
     fn is_copied(&self, write: &Write) -> bool {
-        write.acknowledged().zip(self.copied_until).is_some_and(|(at, until)| at < until)
+        self.copied.is_some_and(|copied| copied.ids.contains(&write.id))
     }
 
     /// Whether the lost cluster may have a record.
     fn may_hold(&self, write: &Write) -> bool {
-        write.acknowledged().is_none_or(|at| at <= self.last_answer)
+        write.acknowledged().unwrap_or(write.sent) <= self.last_answer
     }
 }
 

@@ -1,9 +1,20 @@
 //! The rules for one reader.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
 use super::outage::Place;
+use super::promises::Effect;
 use super::{Evidence, Kind, Read, Reader, Verdict, Write, Writer};
+
+/// What the readers of a topic have got so far. All have to agree.
+#[derive(Default)]
+pub(super) struct Offsets<'a> {
+    /// The id at each partition, epoch and offset.
+    ids: HashMap<(u32, i32, u64), &'a str>,
+    /// The offsets of each id, with a time at which it had them.
+    offsets: HashMap<&'a str, BTreeMap<u64, Duration>>,
+}
 
 /// A reader's state while its records are replayed.
 struct Replay<'a> {
@@ -13,6 +24,8 @@ struct Replay<'a> {
     first: HashMap<(usize, u32), usize>,
     /// The last delivery of each id.
     seen: HashMap<&'a str, &'a Read>,
+    /// The last delivery of each id at each of its offsets.
+    offsets: HashMap<(&'a str, u64), &'a Read>,
     /// For each partition and key the highest index in its writer's records. Keys change their partition when a topic grows.
     newest: HashMap<(u32, &'a str), usize>,
     /// For each key the index that came last: the reader's table.
@@ -20,22 +33,21 @@ struct Replay<'a> {
     verdict: Verdict,
 }
 
-/// `offsets` has the id that any reader of the topic got at each partition and offset.
-pub(super) fn judge<'a>(
-    evidence: &'a Evidence<'a>,
-    reader: &'a Reader,
-    offsets: &mut HashMap<(u32, u64), &'a str>,
-) -> Verdict {
+pub(super) fn judge<'a>(evidence: &'a Evidence<'a>, reader: &'a Reader, all: &mut Offsets<'a>) -> Verdict {
     let verdict = Verdict::new(&reader.name, reader.reads.iter().map(|read| read.at).collect());
-    let (first, seen, newest, last) = Default::default();
-    let mut replay = Replay { evidence, reader, first, seen, newest, last, verdict };
+    let (first, seen, offsets, newest, last) = Default::default();
+    let mut replay = Replay { evidence, reader, first, seen, offsets, newest, last, verdict };
     for read in &reader.reads {
-        let other = *offsets.entry((read.partition, read.offset)).or_insert(&read.id);
+        let other = *all.ids.entry((read.partition, read.epoch, read.offset)).or_insert(&read.id);
         if other != read.id {
             replay.verdict.add(Kind::OffsetReused, || format!("{}, and {other}", describe(read)));
         }
         match evidence.written.get(&*read.id) {
-            Some(&(writer, index)) => replay.deliver(read, Place { stream: (writer, read.partition), index }),
+            Some(&(writer, index)) => {
+                let place = Place { stream: (writer, read.partition), index };
+                replay.check_repeat(read, place, all.offsets.entry(&read.id).or_default());
+                replay.deliver(read, place);
+            }
             None => replay.verdict.add(Kind::NeverWritten, || describe(read)),
         }
     }
@@ -43,14 +55,34 @@ pub(super) fn judge<'a>(
 }
 
 impl<'a> Replay<'a> {
+    /// `known`: the offsets that this record has had for any client.
+    fn check_repeat(&mut self, read: &'a Read, place: Place, known: &mut BTreeMap<u64, Duration>) {
+        let (evidence, writer) = (self.evidence, &self.evidence.topic.writers[place.stream.0]);
+        let write = &writer.writes[place.index];
+        known.extend(write.offset.zip(write.acknowledged()));
+        let is_further = known.insert(read.offset, read.at).is_none() && known.len() > 1;
+        let latest = known.values().copied().max().unwrap_or(read.at);
+        match self.offsets.insert((&read.id, read.offset), read) {
+            Some(earlier) if !evidence.explains_reread(self.reader, earlier, read) => {
+                self.verdict.add(Kind::Reread, || format!("{}, and at {:.1?}", describe(read), earlier.at));
+            }
+            None if is_further && known.len() - 1 > evidence.allowed_duplicates(writer, write, latest) => {
+                self.verdict
+                    .add(Kind::Duplicate, || format!("{}, which has had {:?}", describe(read), known.keys()));
+            }
+            _ if self.has(write) => self.verdict.add(Kind::Repeated, || describe(read)),
+            _ => {}
+        }
+    }
+
     fn deliver(&mut self, read: &'a Read, place: Place) {
         let (writer, index) = (&self.evidence.topic.writers[place.stream.0], place.index);
         let write = &writer.writes[index];
         if write.is_aborted() {
             return self.verdict.add(Kind::AbortedRead, || describe(read));
         }
-        if self.was_withheld(read, write) {
-            self.verdict.add(Kind::Withheld, || describe(read));
+        if !self.seen.contains_key(&*read.id) {
+            self.check_wait(read, write);
         }
         self.first.entry(place.stream).or_insert(index);
         self.last.insert(&write.key, index);
@@ -59,22 +91,37 @@ impl<'a> Replay<'a> {
             .entry((read.partition, &write.key))
             .and_modify(|n| *n = index.max(*n))
             .or_insert(index);
-        match self.seen.insert(&read.id, read) {
-            Some(earlier) if self.counts(earlier) => self.verdict.add(Kind::Repeated, || describe(read)),
-            None if index < newest => {
-                let example = || format!("{}, after {}", describe(read), writer.writes[newest].id);
-                self.verdict.add(self.disorder(read, writer, (place, newest)), example);
-            }
-            _ => {}
+        if self.seen.insert(&read.id, read).is_none() && index < newest {
+            let example = || format!("{}, after {}", describe(read), writer.writes[newest].id);
+            self.verdict.add(self.disorder(read, writer, (place, newest)), example);
         }
     }
 
-    fn was_withheld(&self, read: &Read, write: &Write) -> bool {
-        let Evidence { outages, delay, .. } = self.evidence;
-        outages.iter().any(|outage| outage.withheld(self.reader, write, read.at, *delay))
-            && !outages.iter().any(|outage| outage.may_strand(write))
+    fn check_wait(&mut self, read: &Read, write: &Write) {
+        let Evidence { outages, day, .. } = self.evidence;
+        let Some(acknowledged) = write.acknowledged().filter(|_| !self.may_be_stranded(write)) else {
+            return;
+        };
+        let holding =
+            outages.iter().filter(|outage| outage.time.start <= read.at && outage.may_withhold(write));
+        let returned = holding.map(|outage| self.evidence.rejoined(outage.time.end)).max();
+        let wait = acknowledged.max(self.reader.started).max(returned.unwrap_or_default())..read.at;
+        let session = self.reader.group.map_or(Duration::ZERO, |group| group.session_timeout);
+        if returned.is_none()
             && !self.reader.starts_at_end
-            && !self.seen.contains_key(&*read.id)
+            && outages.iter().any(|outage| outage.withheld(self.reader, write, read.at, day.delay))
+        {
+            self.verdict.add(Kind::Withheld, || describe(read));
+        } else if write.partition < self.reader.partitions && self.evidence.is_too_long(&wait, session) {
+            self.verdict.add(Kind::Silence, || format!("{}, due since {:.1?}", describe(read), wait.start));
+        }
+    }
+
+    /// A drain waits neither for a group that has not started, nor for one that has not learnt of a new partition.
+    fn may_be_stranded(&self, write: &Write) -> bool {
+        let was_unknown = write.partition >= self.reader.partitions
+            || (self.reader.starts_at_end && write.acknowledged() < Some(self.reader.started));
+        was_unknown && self.evidence.allows(Effect::Stranded, &(write.sent..Duration::MAX))
     }
 
     /// Whether no reset has undone a delivery.
@@ -98,7 +145,11 @@ impl<'a> Replay<'a> {
         };
         let is_late = outages.iter().any(|outage| match topic.is_table {
             true => {
-                (outage.explains_miss(self.reader, write, place) || outage.explains_resend(write))
+                let is_missed = outage.promise.allows(Effect::ValuesPassed)
+                    && outage.explains_miss(self.reader, write, place);
+                // A resent record may be on both clusters, and compaction may have removed the first one.
+                (is_missed
+                    || (outage.promise.allows(Effect::Resent) && outage.has_interrupted(write, read.at)))
                     && is_replayed()
             }
             false => {
@@ -106,16 +157,12 @@ impl<'a> Replay<'a> {
                     || (is_tail && outage.explains_own_skip(self.reader, write, place))
             }
         });
-        // A drain waits neither for a group that has not started, nor for one that has not learnt of a new partition.
-        let was_unknown = write.partition >= self.reader.partitions
-            || (self.reader.starts_at_end && write.acknowledged() < Some(self.reader.started));
-        let was_stranded = topic.strands_records && was_unknown;
-        if is_late || was_stranded {
+        if is_late || self.may_be_stranded(write) {
             Kind::Late
-        } else if writer.is_idempotent {
-            Kind::OutOfOrder
-        } else {
+        } else if !writer.is_idempotent && self.evidence.allows(Effect::Retried, &write.flight(read.at)) {
             Kind::RetryOutOfOrder
+        } else {
+            Kind::OutOfOrder
         }
     }
 
@@ -129,10 +176,11 @@ impl<'a> Replay<'a> {
             }
         }
         for error in &self.reader.errors {
-            self.verdict.add(error.kind(), || error.text());
+            self.verdict.add(self.evidence.kind_of(error, Effect::ConsumerError), || error.text());
         }
-        if let Some(outage) = topic.outages.iter().find(|outage| outage.contains(&self.reader.started))
-            && let Some(first) = self.reader.reads.first().filter(|first| first.at >= outage.end)
+        if let Some(outage) =
+            self.evidence.outages.iter().find(|outage| outage.time.contains(&self.reader.started))
+            && let Some(first) = self.reader.reads.first().filter(|first| first.at >= outage.time.end)
         {
             self.verdict.add(Kind::Waited, || format!("for {:.1?}", first.at - self.reader.started));
         }
@@ -147,13 +195,18 @@ impl<'a> Replay<'a> {
             .reads
             .first()
             .filter(|_| self.reader.starts_at_end)
-            .map(|first| first.at + self.evidence.delay);
+            .map(|first| first.at + self.evidence.day.delay);
         let is_needed =
             |write: &&Write| write.partition < self.reader.partitions && write.acknowledged() >= since;
         for write in unread.into_iter().filter(is_needed) {
+            let is_part = write.transaction.is_some_and(|number| begun.contains(&number));
+            let is_lost = self.evidence.outages.iter().any(|outage| {
+                outage.has_destroyed(write) && (!is_part || outage.promise.allows(Effect::HalfTransaction))
+            });
             if let Some(at) = write.acknowledged() {
-                self.verdict.add(Kind::Unconsumed, || format!("{}, acknowledged at {at:.1?}", write.id));
-            } else if write.transaction.is_some_and(|number| begun.contains(&number)) {
+                let kind = if is_lost { Kind::Lost } else { Kind::Unconsumed };
+                self.verdict.add(kind, || format!("{}, acknowledged at {at:.1?}", write.id));
+            } else if is_part && !is_lost {
                 self.verdict.add(Kind::PartialTransaction, || write.id.clone());
             }
         }
@@ -172,11 +225,17 @@ impl<'a> Replay<'a> {
             if last >= Some(index) || (write.is_tombstone && value.is_none()) {
                 continue;
             }
+            if self.evidence.is_destroyed(write) {
+                // The value before it counts.
+                keys.remove(&write.key);
+                self.verdict.add(Kind::Lost, || format!("{}, acknowledged at {at:.1?}", write.id));
+                continue;
+            }
             let place = Place { stream: (number, write.partition), index };
             // A group may have had the value, and then gone back to a commit before it.
             let had = self.seen.get(&*write.id).filter(|read| self.counts(read));
             let is_excused = self.evidence.outages.iter().any(|outage| {
-                !outage.has_copy
+                outage.promise.allows(Effect::ValuesPassed)
                     && outage.explains_miss(self.reader, write, place)
                     && had.is_none_or(|read| self.reader.commits.is_some() && read.at <= outage.last_answer)
             });

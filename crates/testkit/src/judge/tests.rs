@@ -14,15 +14,22 @@ fn log(keys: &str, reads: &[u64]) -> Day {
         id: n.to_string(),
         key: key.to_lowercase().to_string(),
         is_tombstone: key.is_uppercase(),
+        sent: s(10 * n),
         outcome: Outcome::Acknowledged(s(10 * n)),
         ..Write::default()
     };
-    let read = |(n, at): (&u64, u64)| Read { at: s(at), id: n.to_string(), partition: 0, offset: *n };
+    let read =
+        |(n, at): (&u64, u64)| Read { at: s(at), id: n.to_string(), partition: 0, epoch: 0, offset: *n };
     let writes = keys.chars().zip(0..).map(write).collect();
     let reads = reads.iter().zip(100..).map(read).collect();
     let writers = vec![Writer { is_idempotent: true, writes, ..Writer::default() }];
     let readers = vec![Reader { partitions: 1, reads, ..Reader::default() }];
-    Day { topics: vec![Topic { writers, readers, ..Topic::default() }], delay: s(1) }
+    Day {
+        topics: vec![Topic { writers, readers, ..Topic::default() }],
+        delay: s(1),
+        settling: s(2),
+        is_virtual: false,
+    }
 }
 
 fn table(keys: &str, reads: &[u64]) -> Day {
@@ -36,17 +43,53 @@ fn error(at: u64, is_fatal: bool) -> Vec<Error> {
 }
 
 impl Day {
-    fn outage(mut self, start: u64, end: u64) -> Self {
-        self.topics[0].outages.push(s(start)..s(end));
+    fn event(mut self, event: Event, start: u64, end: u64) -> Self {
+        self.topics[0].incidents.push(Incident {
+            event,
+            mode: Mode::OneLog,
+            time: s(start)..s(end),
+            loss: None,
+        });
         self
     }
 
-    /// The standby has a copy, with this lag at each outage so far.
-    fn replicated(mut self, lag: Option<u64>) -> Self {
-        let topic = &mut self.topics[0];
-        topic.is_replicated = true;
-        topic.lags = topic.outages.iter().filter_map(|time| Some((time.start, s(lag?)))).collect();
+    /// The failover takes no time.
+    fn outage(self, start: u64, end: u64) -> Self {
+        let loss = Some(Loss { until: s(end), is_final: false });
+        self.event(Event::Failover, start, start).last(|incident| incident.loss = loss)
+    }
+
+    fn for_good(self) -> Self {
+        self.last(|incident| incident.loss.as_mut().unwrap().is_final = true)
+    }
+
+    fn mode(self, mode: Mode) -> Self {
+        self.last(|incident| incident.mode = mode)
+    }
+
+    fn last(mut self, edit: impl FnOnce(&mut Incident)) -> Self {
+        edit(self.topics[0].incidents.last_mut().unwrap());
         self
+    }
+
+    /// At the last event an asynchronous standby has so many records.
+    fn replicated(self, count: u64) -> Self {
+        let at = self.topics[0].incidents.last().unwrap().time.start.as_secs();
+        self.copied(at, count).mode(Mode::Asynchronous)
+    }
+
+    fn copied(mut self, at: u64, count: u64) -> Self {
+        self.topics[0].copies.push(Copied { at: s(at), ids: (0..count).map(|n| n.to_string()).collect() });
+        self
+    }
+
+    fn group(self) -> Self {
+        self.reader(|r| r.group = Some(Group { commit_interval: s(5), session_timeout: s(45) }))
+    }
+
+    /// The reader is a group, and may go back while it reads.
+    fn rejoining(self) -> Self {
+        self.group().event(Event::Connections, 101, 101)
     }
 
     fn writer(mut self, edit: impl FnOnce(&mut Writer)) -> Self {
@@ -61,7 +104,8 @@ impl Day {
 
     /// Adds a reader that starts at `started`, and gets records at the given times.
     fn other(mut self, started: u64, reads: &[(u64, u64)]) -> Self {
-        let read = |&(n, at): &(u64, u64)| Read { at: s(at), id: n.to_string(), partition: 0, offset: n };
+        let read =
+            |&(n, at): &(u64, u64)| Read { at: s(at), id: n.to_string(), partition: 0, epoch: 0, offset: n };
         let reads = reads.iter().map(read).collect();
         self.topics[0].readers.push(Reader {
             started: s(started),
@@ -106,8 +150,10 @@ fn order_counts_for_each_key_and_for_first_deliveries() {
     assert_eq!(log("ab", &[1, 0]).found(), []);
     assert_eq!(log("aa", &[1, 0]).reader(|r| r.reads[0].partition = 1).found(), []);
     assert_eq!(log("aaa", &[2, 0, 1]).found(), [OutOfOrder; 2]);
-    assert_eq!(log("aa", &[0, 1, 0, 1]).found(), [Repeated; 2]);
-    assert_eq!(log("aa", &[1, 0]).writer(|w| w.is_idempotent = false).found(), [RetryOutOfOrder]);
+    assert_eq!(log("aa", &[0, 1, 0, 1]).rejoining().found(), [Repeated; 2]);
+    let swapped = || log("aa", &[1, 0]).writer(|w| w.is_idempotent = false);
+    assert_eq!(swapped().event(Event::Connections, 0, 0).found(), [RetryOutOfOrder]);
+    assert_eq!(swapped().event(Event::Connections, 50, 50).found(), [OutOfOrder]);
 }
 
 #[test]
@@ -182,7 +228,7 @@ fn a_table_needs_only_the_last_value_of_each_key() {
 fn no_outage_excuses_an_old_value_after_a_new_one() {
     let found = table("abaB", &[2, 3, 0, 1]).outage(15, 50).found();
     assert_eq!(found, [WrongValue, WrongValue, OutOfOrder, OutOfOrder]);
-    assert_eq!(table("aa", &[0, 1, 0]).outage(15, 50).found(), [WrongValue, Repeated]);
+    assert_eq!(table("aa", &[0, 1, 0]).rejoining().outage(15, 50).found(), [WrongValue, Repeated]);
 }
 
 #[test]
@@ -221,12 +267,14 @@ fn readers_must_agree_on_the_record_at_an_offset() {
     let mut day = log("ab", &[0, 1]);
     let shifted = day.clone().reader(|r| r.reads.iter_mut().for_each(|read| read.offset += 1));
     day.topics[0].readers.push(shifted.topics[0].readers[0].clone());
-    assert_eq!(day.found(), [OffsetReused]);
+    assert_eq!(day.found(), [OffsetReused, Duplicate, Duplicate]);
 }
 
 #[test]
 fn a_reset_must_bring_every_record_again() {
-    let rewound = |reads| log("aa", reads).reader(|r| r.rewound = Some(s(102))).found();
+    let rewound = |reads| {
+        log("aa", reads).group().event(Event::Reset, 102, 102).reader(|r| r.rewound = Some(s(102))).found()
+    };
     assert_eq!(rewound(&[0, 1, 0, 1]), []);
     assert_eq!(rewound(&[0, 1, 1]), [Unconsumed]);
 }
@@ -234,7 +282,7 @@ fn a_reset_must_bring_every_record_again() {
 #[test]
 fn a_client_is_dead_after_a_fatal_error_or_without_acknowledgements() {
     let day = || log("aa", &[0, 1]).outage(15, 50);
-    assert_eq!(day().reader(|r| r.errors = error(20, false)).found(), [ApplicationError]);
+    assert_eq!(day().reader(|r| r.errors = error(16, false)).found(), [ApplicationError]);
     assert_eq!(day().reader(|r| r.errors = error(20, true)).found(), [Dead]);
     assert_eq!(day().writer(|w| w.errors = error(20, true)).found(), [Dead]);
     assert_eq!(day().writer(|w| w.alive_at = s(11)).found(), [Dead]);
@@ -271,19 +319,19 @@ fn only_the_last_second_of_a_lost_log_may_move_without_a_reader() {
 
 #[test]
 fn a_follower_may_get_a_value_that_it_has_passed_over_only_before_the_newer_one_again() {
-    assert_eq!(table("aa", &[1, 0, 1]).outage(5, 50).found(), [Late, Repeated]);
-    assert_eq!(table("aa", &[1, 0, 1]).found(), [OutOfOrder, Repeated]);
+    assert_eq!(table("aa", &[1, 0, 1]).rejoining().outage(5, 50).found(), [Late, Repeated]);
+    assert_eq!(table("aa", &[1, 0, 1]).rejoining().found(), [OutOfOrder, Repeated]);
     assert_eq!(table("aa", &[1, 0]).outage(5, 50).found(), [WrongValue, OutOfOrder]);
 }
 
 #[test]
 fn only_records_from_before_its_start_can_be_stranded_for_a_reader() {
-    let found = |strands_records, started| {
-        let mut day = log("aaa", &[2, 1]).reader(|r| (r.starts_at_end, r.started) = (true, s(started)));
-        day.topics[0].strands_records = strands_records;
-        day.found()
+    let found = |mode, started| {
+        let day = log("aaa", &[2, 1]).reader(|r| (r.starts_at_end, r.started) = (true, s(started)));
+        day.event(Event::Switch, 16, 16).mode(mode).found()
     };
-    assert_eq!([found(true, 15), found(true, 5), found(false, 15)], [[Late], [OutOfOrder], [OutOfOrder]]);
+    assert_eq!(found(Mode::SwitchPoint, 15), [Late]);
+    assert_eq!([found(Mode::SwitchPoint, 5), found(Mode::OneLog, 15)], [[OutOfOrder]; 2]);
 }
 
 #[test]
@@ -294,26 +342,116 @@ fn what_a_running_group_has_not_committed_moves_to_the_end() {
 }
 
 #[test]
-fn with_a_copy_only_records_within_the_lag_may_be_late() {
-    let found = |lost, lag| log("aaa", &[0, 2, 1]).outage(lost, 50).replicated(lag).found();
-    assert_eq!(found(13, None), [Late]);
-    assert_eq!(found(14, None), [OutOfOrder]);
-    assert_eq!(found(18, Some(5)), [Late]);
-    assert_eq!(found(19, Some(5)), [OutOfOrder]);
+fn with_a_copy_only_records_that_the_standby_lacked_may_be_late() {
+    let day = |copied| log("aaa", &[0, 2, 1]).outage(11, 50).replicated(copied);
+    assert_eq!(day(1).found(), [Late]);
+    assert_eq!(day(2).found(), [OutOfOrder]);
+    assert_eq!(day(1).mode(Mode::Synchronous).found(), [OutOfOrder]);
 }
 
 #[test]
 fn with_a_copy_a_running_reader_must_end_with_the_right_table() {
     let day = || table("aa", &[0]).outage(11, 50);
     assert_eq!(day().found(), [PassedOver]);
-    assert_eq!(day().replicated(None).found(), [WrongValue]);
+    assert_eq!(day().replicated(1).found(), [WrongValue]);
 }
 
 #[test]
 fn with_a_copy_a_reader_that_starts_during_an_outage_must_not_wait_for_history() {
-    let day = || log("abc", &[0, 1, 2]).outage(21, 50).replicated(None);
+    let day = || log("abc", &[0, 1, 2]).outage(21, 50).replicated(2);
     assert_eq!(day().other(30, &[(0, 31), (1, 31), (2, 60)]).found(), []);
     assert_eq!(day().other(30, &[(0, 31), (1, 60), (2, 60)]).found(), [Withheld]);
     assert_eq!(day().other(30, &[(0, 60), (1, 60), (2, 60)]).found(), [Withheld, Withheld, Waited]);
     assert_eq!(day().other(49, &[(0, 51), (1, 51), (2, 60)]).found(), [Waited], "it had no time");
+}
+
+#[test]
+fn a_copier_may_be_behind_only_for_a_moment_or_because_of_an_event() {
+    let day = |at| log("aa", &[0, 1]).copied(at, 1);
+    assert_eq!(day(13).found(), []);
+    assert_eq!(day(14).found(), [Uncopied]);
+    assert_eq!(day(35).event(Event::Standby, 9, 30).found(), []);
+    let shrunk = log("aa", &[0, 1]).copied(11, 2).event(Event::Return, 12, 13).copied(13, 1);
+    assert_eq!(shrunk.found(), [Uncopied], "no event excuses that");
+    assert_eq!(day(36).event(Event::Standby, 9, 30).found(), [Uncopied]);
+}
+
+#[test]
+fn a_cluster_that_never_returns_takes_only_uncopied_records_with_it() {
+    let day = |reads| log("aaa", reads).outage(11, 50).replicated(1);
+    assert_eq!(day(&[0, 2]).for_good().found(), [Lost]);
+    assert_eq!(day(&[]).for_good().found(), [Unconsumed, Unconsumed, Lost]);
+    assert_eq!(day(&[0, 2]).found(), [Unconsumed]);
+    assert_eq!(day(&[0, 2]).for_good().mode(Mode::Synchronous).found(), [Unconsumed]);
+}
+
+#[test]
+fn a_key_whose_last_value_is_lost_needs_the_one_before() {
+    let found = |reads| table("aa", reads).outage(11, 50).replicated(1).for_good().found();
+    assert_eq!((found(&[0]), found(&[])), (vec![Lost], vec![WrongValue, Lost]));
+}
+
+#[test]
+fn a_record_may_be_written_twice_only_if_its_row_says_so_and_it_was_in_flight() {
+    let twice = || log("aa", &[0, 1, 1]).reader(|r| r.reads[2].offset = 2);
+    let failover = |at| twice().outage(at, 50).replicated(2);
+    assert_eq!(twice().found(), [Duplicate]);
+    assert_eq!(twice().event(Event::Connections, 10, 10).found(), [Duplicate]);
+    assert_eq!(
+        twice().event(Event::Connections, 10, 10).writer(|w| w.is_idempotent = false).found(),
+        [Repeated]
+    );
+    assert_eq!([8, 10, 11].map(|at| failover(at).found()), [[Duplicate], [Repeated], [Duplicate]]);
+    assert_eq!(failover(10).mode(Mode::Synchronous).found(), [Duplicate]);
+    assert_eq!(failover(10).mode(Mode::Synchronous).event(Event::Instance, 10, 10).found(), [Repeated]);
+}
+
+#[test]
+fn a_group_may_go_back_only_to_its_commit_and_only_at_an_event() {
+    let again = || log("a", &[0, 0]).reader(|r| r.reads[1].at = s(120));
+    let committed = |at| again().group().reader(|r| r.commits = Some(vec![(s(at), 0, 1)]));
+    assert_eq!(again().group().found(), [Reread]);
+    assert_eq!(again().event(Event::Instance, 101, 101).found(), [Reread], "it has no group");
+    assert_eq!(
+        [106, 107].map(|at| again().group().event(Event::Instance, at, at).found()),
+        [[Repeated], [Reread]]
+    );
+    assert_eq!(
+        [121, 109].map(|at| committed(at).event(Event::Instance, 110, 110).found()),
+        [[Repeated], [Reread]]
+    );
+    assert_eq!(
+        [108, 107].map(|at| committed(at).outage(110, 130).replicated(1).found()),
+        [[Repeated], [Reread]]
+    );
+    assert_eq!(
+        committed(999).event(Event::Instance, 110, 110).reader(|r| r.reads[1].at = s(900)).found(),
+        [Reread]
+    );
+    assert_eq!(committed(121).event(Event::Switch, 110, 110).found(), [Reread]);
+}
+
+#[test]
+fn an_error_needs_the_window_of_an_event_that_allows_it() {
+    let found =
+        |event, at| log("a", &[0]).event(event, 10, 20).writer(|w| w.errors = error(at, false)).found();
+    assert_eq!([10, 24].map(|at| found(Event::Instance, at)), [[ApplicationError]; 2]);
+    assert_eq!([9, 25].map(|at| found(Event::Instance, at)), [[UnexpectedError]; 2]);
+    assert_eq!(found(Event::Switch, 15), [UnexpectedError]);
+}
+
+#[test]
+fn on_a_virtual_clock_a_pause_may_be_only_as_long_as_its_events_allow() {
+    let read_at = |at| Day { is_virtual: true, ..log("a", &[0]) }.reader(|r| r.reads[0].at = s(at));
+    assert_eq!((read_at(2).found(), read_at(3).found()), (vec![], vec![Silence]));
+    assert_eq!(read_at(12).event(Event::Stall, 0, 10).found(), []);
+    assert_eq!(read_at(60).event(Event::Switch, 0, 60).found(), [Silence], "a slow switch is no excuse");
+    assert_eq!(read_at(3).writer(|w| w.writes[0].outcome = Outcome::Acknowledged(s(3))).found(), [Silence]);
+}
+
+#[test]
+fn a_late_record_gets_one_new_offset() {
+    let day = |reads| log("a", reads).outage(2, 50).replicated(0).writer(|w| w.writes[0].offset = Some(7));
+    assert_eq!(day(&[0]).found(), []);
+    assert_eq!(day(&[0, 0]).reader(|r| r.reads[1].offset = 1).found(), [Duplicate]);
 }

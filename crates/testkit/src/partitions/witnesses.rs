@@ -1,7 +1,7 @@
 //! Producers that each stay with one address, and never resend a record. A client library would leave an isolated instance, and hide what it does.
 
 use super::judge::{self, Ack};
-use crate::judge::{Class, Day, Outcome, Read, Reader, Topic, Write, Writer};
+use crate::judge::{Class, Day, Kind, Outcome, Read, Reader, Topic, Write, Writer};
 use pointsman_sandbox::client::{
     Admin, ClientConfig, ClientError, Consumer, ConsumerConfig, Event,
     batch::{Record, Stamp, StoredRecord, encode},
@@ -27,6 +27,8 @@ const LIMIT: Duration = Duration::from_secs(100);
 pub struct Witnesses {
     topic: &'static str,
     pace: Duration,
+    /// With `synchronous` Pointsman itself resends a record whose cluster fails.
+    is_replayed: bool,
     origin: Instant,
     notes: Mutex<Notes>,
     /// Ends their pauses.
@@ -42,9 +44,16 @@ struct Notes {
 }
 
 impl Witnesses {
-    /// `pace`: the pause between two records of one witness. Times count from now.
-    pub fn new(topic: &'static str, pace: Duration) -> Arc<Self> {
-        Arc::new(Self { topic, pace, origin: Instant::now(), notes: Mutex::default(), hurry: Notify::new() })
+    /// `pace`: the pause between two records of one witness. `is_replayed`: the chain is synchronous. Times count from now.
+    pub fn new(topic: &'static str, pace: Duration, is_replayed: bool) -> Arc<Self> {
+        Arc::new(Self {
+            topic,
+            pace,
+            is_replayed,
+            origin: Instant::now(),
+            notes: Mutex::default(),
+            hurry: Notify::new(),
+        })
     }
 
     /// Their clock.
@@ -120,6 +129,8 @@ impl Witnesses {
                 .filter(|ack| originals.contains(&ack.id))
                 .for_each(|ack| ack.clusters.push(name.clone()));
         }
+        // No log says which cluster has acknowledged such a record. The last reader still needs it.
+        acks.retain(|ack| !self.is_replayed || ack.clusters.len() < 2);
         judge::judge(&mut acks, has_exact_times).map(|changes| (acks.len(), changes))
     }
 
@@ -137,6 +148,7 @@ impl Witnesses {
                             at: self.now(),
                             id: id(stored),
                             partition: 0,
+                            epoch: 0,
                             offset: stored.offset.cast_unsigned(),
                         }
                     })),
@@ -148,7 +160,8 @@ impl Witnesses {
         };
         timeout(LIMIT, reading).await.unwrap_or(Ok(()))?;
         let mut findings = self.day(&acks, reader).judge().into_iter().flat_map(|verdict| verdict.findings);
-        let fault = findings.find(|(kind, _)| kind.class() == Class::Fault);
+        // Witnesses write through failovers whose times they do not know, and those give records new offsets.
+        let fault = findings.find(|(kind, _)| kind.class() == Class::Fault && *kind != Kind::Duplicate);
         fault.map_or(Ok(()), |(kind, found)| {
             Err(format!("{}: {}: {}; {}", self.topic, kind.title(), found.count, found.first))
         })
@@ -170,6 +183,7 @@ impl Witnesses {
             at: ack.arrived,
             id: ack.id.clone(),
             partition: 0,
+            epoch: 0,
             offset: ack.offset.cast_unsigned(),
         };
         let readers = vec![Reader { reads: acks.iter().map(read).collect(), ..Reader::default() }, reader];

@@ -10,7 +10,7 @@ use pointsman_core::{
     Now,
     config::Replication,
     log::{
-        ClusterId, Log, OPEN,
+        ClusterId, Log, OPEN, Rule,
         migration::{Extent, Placements},
     },
     snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster},
@@ -166,7 +166,9 @@ pub(super) async fn await_copies(
     ends: &[Extent],
 ) -> Result<(), Stop> {
     const PAUSE: std::time::Duration = std::time::Duration::from_millis(10);
-    let Some(all) = of.chain(from).one_log.as_deref().filter(|of| of.logs.has_places()) else {
+    let Some(all) =
+        of.chain(from).one_log.as_deref().filter(|of| of.logs.has_places() && Rule::Migration.holds())
+    else {
         return Ok(());
     };
     for (id, mut standby) in standbys(run, of, from) {

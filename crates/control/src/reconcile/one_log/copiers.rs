@@ -7,7 +7,7 @@ use pointsman_core::{
     cluster::{health::Standing, topology::is_internal},
     config::Replication,
     fleet::{InUse, Permission, Report},
-    log::{ClusterId, Logs},
+    log::{ClusterId, Logs, Rule},
 };
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::watch;
@@ -41,7 +41,7 @@ impl Reconciler {
         let Some(source) = source else { return };
         storing.retain(|_| !self.follows());
         storing
-            .extract_if(.., |(generation, _)| self.is_stored(*generation))
+            .extract_if(.., |(generation, _)| self.is_stored(*generation) || !Rule::StoredPlace.holds())
             .for_each(|(_, reply)| _ = reply.send(()));
         let pairs = self.pairs(at, source);
         let Some(logs) = &mut self.chains[at].one_log else { return };
@@ -140,7 +140,7 @@ impl Reconciler {
         Some(Around {
             view: logs.copiers.views.as_ref()?.subscribe(),
             ask: Box::new(move |request| events.send(Event::Copier(id.clone(), request))),
-            has_permit: Box::new(move || permission() == first),
+            has_permit: Box::new(move || permission() == first || !Rule::Permit.holds()),
             journal: logs.journal(),
             groups: chain.handover.groups.clone(),
             members: chain.handover.members.clone(),
@@ -228,7 +228,12 @@ impl Reconciler {
         let (served, copy, all) = (self.served_by(chain), chain.copy.clone(), published.logs.clone());
         // Without places, the copy behind a standby's spans would count as further records.
         let goes_on = move |topic: &str| {
-            all.of(topic).unwrap_or_default().iter().any(|log| log.is_replicated() && log.is_scattered())
+            Rule::ScatteredPlaces.holds()
+                && all
+                    .of(topic)
+                    .unwrap_or_default()
+                    .iter()
+                    .any(|log| log.is_replicated() && log.is_scattered())
         };
         let others =
             self.chains.iter().filter(|other| published.synchronous.is_some() && other.id != chain.id);

@@ -14,7 +14,7 @@ use crate::{
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     limits::{ENDS_WAIT, FENCE_WAIT, MANY_PARTITIONS},
-    log::synchronous::Rule,
+    log::Rule,
 };
 use std::time::Duration;
 use tokio::time::timeout;

@@ -11,10 +11,7 @@ use crate::{clock::Clock, replication::Vote};
 use pointsman_core::{
     cluster::health::Standing,
     fleet::facts::Fact,
-    log::{
-        ClusterId,
-        synchronous::{Rule, Synchronous},
-    },
+    log::{ClusterId, Rule, synchronous::Synchronous},
     observe::replication::{NOT_COVERED, Protection, SyncStandby},
 };
 use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};

@@ -2,7 +2,7 @@
 
 use super::{Found, Next, Survey, resume::Origin};
 use crate::replication::{commits, link::Fault};
-use pointsman_core::log::{Log, OPEN, Places, Span};
+use pointsman_core::log::{Log, OPEN, Places, Rule, Span};
 use std::sync::Arc;
 
 pub(super) const SETS_TIMESTAMPS: &str =
@@ -21,11 +21,12 @@ impl Survey {
         if self.configure(&key.0, self.begun).await?.sets_timestamps {
             return Err(Fault::Lasting(SETS_TIMESTAMPS.into()));
         }
-        if log.is_scattered() && !log.is_replicated() {
+        if log.is_scattered() && !log.is_replicated() && Rule::ScatteredGroups.holds() {
             self.check_scattered(found).await?;
         }
         let kept = log.trimmed(standby, target);
-        if !self.is_table(&key.0) || kept.enclosed(standby).next().is_none() {
+        if !self.is_table(&key.0) || kept.enclosed(standby).next().is_none() || !Rule::ScatteredTable.holds()
+        {
             return Ok(Next::Store(Some(found.first_places(&kept.leading(standby)))));
         } else if log.places(standby).is_none() {
             return Ok(Next::Store(Some(Places::none(standby))));

@@ -3,7 +3,7 @@
 use super::{Found, Next, Survey, anew, continued};
 use crate::{clock::Clock, kafka::Log, replication::link::Fault};
 use pointsman_core::log::{
-    self, ClusterId, Places,
+    self, ClusterId, Places, Rule,
     copy::{Cursor, Fetched, Run},
 };
 use std::{collections::BTreeMap, ops::Range};
@@ -176,10 +176,11 @@ impl Survey {
             {
                 Origin::Copy(run)
             }
+            Some((run, _)) if !Rule::Placement.holds() => Origin::Copy(run),
             Some((_, meant)) => Origin::Misplaced(meant),
             // A coordinator has ended a transaction from the time when this cluster was active.
             None if header.is_control() && shift.is_some() => Origin::Misplaced(header.base_offset),
-            None if shift.is_some() && self.was_in_flight(timestamp) => Origin::Stray,
+            None if shift.is_some() && self.was_in_flight(timestamp) && Rule::Stray.holds() => Origin::Stray,
             None => Origin::Foreign,
         })
     }

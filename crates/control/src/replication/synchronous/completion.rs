@@ -15,8 +15,8 @@ use crate::{
 };
 use pointsman_core::{
     log::{
+        Rule,
         copy::{Batch, Cursor, Packing},
-        synchronous::Rule,
     },
     support::error::UNKNOWN_MEMBER_ID,
 };

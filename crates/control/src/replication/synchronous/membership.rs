@@ -9,8 +9,9 @@ use crate::{
     },
 };
 use pointsman_core::log::{
+    Rule,
     copy::Fetched,
-    synchronous::{Job, PartitionId, Rule, Wanted},
+    synchronous::{Job, PartitionId, Wanted},
 };
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{

@@ -65,7 +65,7 @@ async fn send(brokers: &mut Brokers, topic: &str, changes: &[(&str, Option<&str>
     match &outcome {
         Ok(()) => tracing::info!(cluster, topic, settings, "the settings of a topic were changed"),
         Err(Fault::Lasting(why)) => {
-            tracing::warn!(cluster, topic, settings, "the settings do not follow: {why}")
+            tracing::warn!(cluster, topic, settings, "the settings do not follow: {why}");
         }
         Err(Fault::Transient(_)) => {}
     }

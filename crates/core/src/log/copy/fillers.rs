@@ -4,6 +4,7 @@ use super::{
     fetched::{BadBatch, FetchedBatch},
     run::Run,
 };
+use crate::log::Rule;
 use pointsman_wire::{
     Batches,
     batch::{BatchEvent, CONTROL, TRANSACTIONAL, patch_producer},
@@ -55,7 +56,7 @@ fn rebuilt(batch: &FetchedBatch<'_>, limit: i64) -> Result<Option<Vec<u8>>, BadB
     let (mut kept, mut end) = (Builder::default(), batch.header.base_offset);
     if batch.header.records_count > 0 {
         batch.each(|record| {
-            if !is_filler(record) && record.offset < limit {
+            if !(is_filler(record) && Rule::Filler.holds()) && record.offset < limit {
                 kept.push(record);
                 end = record.offset.saturating_add(1);
             }

@@ -9,7 +9,10 @@ use super::{
     pack::Merger,
     run,
 };
-use crate::{limits::COPY_LATE_BYTES, log::Span};
+use crate::{
+    limits::COPY_LATE_BYTES,
+    log::{Rule, Span},
+};
 use bytes::Bytes;
 use pointsman_wire::codec::Codec;
 use pointsman_wire::record::Record;
@@ -75,7 +78,7 @@ impl LateRecords {
     pub fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
         let Some(next) = self.wanted() else { return Ok(()) };
         self.next = batch.end().max(next);
-        if !batch.is_committed {
+        if !batch.is_committed || !Rule::Late.holds() {
             return Ok(());
         }
         let codec = batch.codec()?;
@@ -136,7 +139,7 @@ impl LateRecords {
                 .find(|late| late.is(record))
                 .map(|late| late.number + 1)
         });
-        if former.is_none_or(|end| end > number) {
+        if former.is_none_or(|end| end > number) && Rule::Newest.holds() {
             keys.remove(key);
         }
     }

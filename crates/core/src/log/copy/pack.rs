@@ -7,7 +7,10 @@ use super::{
     fillers::{FILLER, is_filler},
     run::{Cursor, Run},
 };
-use crate::limits::{COPY_FILLERS, COPY_PARTITION_BYTES, COPY_WINDOW};
+use crate::{
+    limits::{COPY_FILLERS, COPY_PARTITION_BYTES, COPY_WINDOW},
+    log::Rule,
+};
 use bytes::Bytes;
 use pointsman_wire::{
     batch::patch_partition_leader_epoch,
@@ -90,7 +93,10 @@ impl Packing {
             fillers_left: COPY_FILLERS,
             jump: None,
         };
-        for batch in batches.iter().filter(|batch| batch.is_committed) {
+        for batch in batches
+            .iter()
+            .filter(|batch| batch.is_committed || !(Rule::Committed.holds() || batch.header.is_control()))
+        {
             packer.add(batch, batch.bytes.len() < merged_below)?;
         }
         if let Some(last) = batches.last() {
@@ -106,7 +112,8 @@ impl Cursor {
         let mut window = Vec::new();
         for at in 0..COPY_WINDOW.min(batches.len()) {
             // No sequence orders the first batch of a run, so it goes alone.
-            let begins_run = !self.continues(batches[0].count, batches[0].has_fillers);
+            let begins_run =
+                !self.continues(batches[0].count, batches[0].has_fillers) && Rule::FirstBatch.holds();
             if at == 0 || !begins_run {
                 let batch = batches.remove(0);
                 window.push((self.append(batch.bytes, batch.count, batch.has_fillers), self));
@@ -169,6 +176,8 @@ impl Packer {
         } else if gap > self.longest_gap {
             self.jump = Some(offset.min(self.end));
             return Ok(false);
+        } else if !Rule::Gap.holds() {
+            return Ok((self.merger.next..self.end).contains(&offset));
         }
         for _ in 0..gap.min(self.fillers_left) {
             self.merger.push(timestamp, FILLER, None)?;

@@ -9,6 +9,7 @@
 //! The producer epoch is a checksum of the shift, so a batch for an outdated place is recognised.
 //! No cluster assigns such an id, and no translated id looks like one (`producers/producer_ids.rs`).
 
+use crate::log::Rule;
 use bytes::Bytes;
 use pointsman_wire::{
     BatchHeader,
@@ -76,6 +77,9 @@ impl Cursor {
             .unwrap_or(Run { start: self.offset, has_fillers });
         let sequence = i32::try_from(self.offset - run.start).unwrap_or(i32::MAX);
         *self = Self { offset: self.offset + i64::from(count), run: Some(run), ..*self };
+        if !Rule::Address.holds() {
+            return addressed(batch, -1, (-1, -1));
+        }
         addressed(
             batch,
             run.start | if run.has_fillers { FILLED } else { PLAIN },
@@ -86,7 +90,7 @@ impl Cursor {
 
 /// A batch of late records, whose former numbers end at `end`.
 pub(super) fn late(batch: Vec<u8>, end: i64) -> Bytes {
-    addressed(batch, LATE | end, (0, 0))
+    addressed(batch, if Rule::Once.holds() { LATE | end } else { -1 }, (0, 0))
 }
 
 /// The `end` of a [`late`] batch.

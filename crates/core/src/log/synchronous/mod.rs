@@ -4,14 +4,12 @@
 
 mod marks;
 mod recent;
-mod rules;
 #[cfg(test)]
 mod tests;
 mod transactional;
 
 pub use marks::{Errand, Job, Marks, Need, Partition, PartitionId, Wanted};
 pub use recent::RecentBatches;
-pub use rules::Rule;
 pub use transactional::TransactionalTopics;
 
 use super::ClusterId;

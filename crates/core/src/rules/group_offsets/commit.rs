@@ -11,7 +11,7 @@ use crate::{
     config::Replication,
     groups::reported::Reported,
     limits::STANDBY_TIMEOUT,
-    log::{self, ClusterId, Generation, Log, Member, Position},
+    log::{self, ClusterId, Generation, Log, Member, Position, Rule},
     producers::{
         holders::Identity,
         pending::{Offset, Pending},
@@ -370,7 +370,7 @@ impl Committer {
         let at = before.map_or(at, |before| log.on_siding(at, before));
         // The copier brings later commits to the standbys. A failover must not undo one that goes back.
         let goes_back = before.is_none_or(|before| at.number < before.number);
-        let reaches_all = log.is_replicated() && (goes_back || self.bypasses_copier);
+        let reaches_all = log.is_replicated() && (goes_back || self.bypasses_copier) && Rule::Rewind.holds();
         part.needs_all = goes_back && before.is_some() && cx.chain.members.is_forming();
         let entering = |of: Reported| Reported { member: Member { entered: None, ..of.member }, ..of };
         let planned = reported

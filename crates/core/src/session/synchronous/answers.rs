@@ -5,8 +5,8 @@ use crate::{
     Now,
     limits::{SYNC_DECISION, SYNC_FETCH, SYNC_UNSTABLE_FETCH},
     log::{
-        OPEN, Position, Span,
-        synchronous::{Job, Need, Partition, Rule, Synchronous},
+        OPEN, Position, Rule, Span,
+        synchronous::{Job, Need, Partition, Synchronous},
     },
     rules::Context,
     session::{ExchangeId, Session, pipeline::exchange::State},

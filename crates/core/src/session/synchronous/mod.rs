@@ -16,7 +16,10 @@ use super::{
 use crate::{
     Now,
     limits::SYNC_DECISION,
-    log::synchronous::{Errand, Job, Marks, Need, Partition, PartitionId, Rule, Synchronous},
+    log::{
+        Rule,
+        synchronous::{Errand, Job, Marks, Need, Partition, PartitionId, Synchronous},
+    },
     observe::metrics::CloseReason,
     rules::{Fail, Side},
     snapshot::VirtualCluster,

@@ -2,7 +2,10 @@
 
 use super::{Entry, REORDERING};
 use crate::{
-    log::synchronous::{Partition, Rule, Synchronous},
+    log::{
+        Rule,
+        synchronous::{Partition, Synchronous},
+    },
     observe::metrics::CloseReason,
     producers::{openings::opening_id, order_guard::Producer},
     rules::{

@@ -15,6 +15,7 @@ import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.AdminClient;
 import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -33,6 +34,7 @@ public final class Day {
     private static final int TOMBSTONE_EVERY = 5;
     private static final int TRANSACTION_RECORDS = 4;
     private static final int ABORT_EVERY = 4;
+    private static final String FILLER = "__pointsman_filler";
     /** The cleaner runs several times in a day. */
     private static final Map<String, String> COMPACTED =
             Map.of("cleanup.policy", "compact", "segment.ms", "10000", "min.cleanable.dirty.ratio", "0.01");
@@ -87,6 +89,7 @@ public final class Day {
                 case "update" -> produce(true);
                 case "transact" -> transact();
                 case "consume" -> consume();
+                case "inventory" -> inventory();
                 default -> administer(op);
             }
         } catch (Throwable e) {
@@ -130,11 +133,12 @@ public final class Day {
         try (var producer = producer()) {
             for (long next = 0; pace(); next++) {
                 long seq = next;
+                long sent = Lines.now();
                 producer.send(isTable ? update(seq) : record(seq), (meta, e) -> {
                     if (e != null) {
                         error(e, false);
                     } else {
-                        Lines.print(event("ack").put("p", meta.partition()).put("o", meta.offset()).put("seq", seq));
+                        Lines.print(event("ack").put("p", meta.partition()).put("o", meta.offset()).put("seq", seq).put("sent", sent));
                     }
                 });
             }
@@ -196,12 +200,33 @@ public final class Day {
                 if (paused) {
                     continue;
                 }
-                for (var r : consumer.poll(Duration.ofMillis(500))) {
-                    String id = r.value() != null ? r.value() : new String(r.headers().lastHeader("id").value(), StandardCharsets.UTF_8);
-                    Lines.print(event("rec").put("p", r.partition()).put("o", r.offset()).put("v", id));
+                consumer.poll(Duration.ofMillis(500)).forEach(this::print);
+            }
+        }
+    }
+
+    /** Reads the applications' topics of one cluster up to their present ends, without the fillers of a copy. */
+    private void inventory() {
+        settings.put("auto.offset.reset", "earliest");
+        settings.put("allow.auto.create.topics", "false");
+        try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            var all = consumer.listTopics().values().stream().flatMap(List::stream).filter(p -> !p.topic().startsWith("__"))
+                    .map(p -> new TopicPartition(p.topic(), p.partition())).toList();
+            consumer.assign(all);
+            var ends = consumer.endOffsets(all);
+            while (all.stream().anyMatch(p -> consumer.position(p) < ends.get(p))) {
+                for (var r : consumer.poll(Duration.ofMillis(100))) {
+                    if (!FILLER.equals(r.key())) {
+                        print(r);
+                    }
                 }
             }
         }
+    }
+
+    private void print(ConsumerRecord<String, String> r) {
+        String id = r.value() != null ? r.value() : new String(r.headers().lastHeader("id").value(), StandardCharsets.UTF_8);
+        Lines.print(event("rec").put("p", r.partition()).put("o", r.offset()).put("v", id));
     }
 
     /** `topic` may be a list with commas. */

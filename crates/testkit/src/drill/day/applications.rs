@@ -1,7 +1,6 @@
 //! The clients of a day, by topic.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::time::Duration;
 
 use super::journal::{Journal, poll};
@@ -9,23 +8,28 @@ use super::jvm::Jvm;
 use super::options::Options;
 use super::records::{self, Content};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
-use crate::drill::copies::Copies;
-use crate::judge::{self, Day, Kind};
+use crate::judge::{self, Copied, Day, Group, Incident, Kind};
 
 /// How long a busy machine may take to pass a response to its application.
 const DELAY: Duration = Duration::from_secs(2);
+/// A member may learn of an event only with its next heartbeat, after up to 5 s.
+const SETTLING: Duration = Duration::from_secs(5).saturating_add(DELAY);
+/// Java's default, and the interval in which a broker looks for expired transactions.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60 + 10);
+/// The longest defaults of the libraries.
+const GROUP: Group =
+    Group { commit_interval: Duration::from_secs(5), session_timeout: Duration::from_secs(45) };
 
 pub(super) struct Applications<'a> {
     options: &'a Options,
     journal: &'a Journal,
     pub(super) jvm: Jvm,
     /// Each with the name of a topic that it concerns.
-    outages: Vec<(String, Range<Duration>)>,
-    is_replicated: bool,
-    /// The last report before each outage, with the start of that outage.
-    pub(super) reports: Vec<(Duration, Copies)>,
-    /// A topic that is created again gets another entry.
-    topics: Vec<(String, Content)>,
+    incidents: Vec<(String, Incident)>,
+    /// Of all topics together.
+    pub(super) copies: Vec<Copied>,
+    /// Each with the time of its deletion. A topic that is created again gets another entry.
+    topics: Vec<(String, Content, Duration)>,
     clients: Vec<Client>,
 }
 
@@ -43,37 +47,39 @@ struct Client {
 }
 
 impl<'a> Applications<'a> {
-    pub(super) fn new(
-        options: &'a Options,
-        journal: &'a Journal,
-        is_replicated: bool,
-    ) -> Result<Self, String> {
+    pub(super) fn new(options: &'a Options, journal: &'a Journal) -> Result<Self, String> {
         let jvm = Jvm::start(&journal.dir)?;
         Ok(Self {
             options,
             journal,
             jvm,
-            is_replicated,
-            reports: Vec::new(),
-            outages: Vec::new(),
+            incidents: Vec::new(),
+            copies: Vec::new(),
             topics: Vec::new(),
             clients: Vec::new(),
         })
     }
 
     pub(super) fn add_topic(&mut self, name: &str, content: Content) {
-        self.topics.push((name.to_owned(), content));
+        self.topics.push((name.to_owned(), content, Duration::MAX));
     }
 
-    pub(super) fn add_outage(&mut self, time: &Range<Duration>, has_topic: impl Fn(&str) -> bool) {
-        let names: BTreeSet<&String> = self.topics.iter().map(|(name, _)| name).collect();
-        self.outages.extend(
-            names.into_iter().filter(|name| has_topic(name)).map(|name| (name.clone(), time.clone())),
+    /// Its copies may go from now on.
+    pub(super) fn mark_deleted(&mut self, topic: &str) {
+        if let Some((.., deleted)) = self.topics.iter_mut().rfind(|(name, ..)| name == topic) {
+            *deleted = self.journal.clock.now();
+        }
+    }
+
+    pub(super) fn add_incident(&mut self, incident: &Incident, has_topic: impl Fn(&str) -> bool) {
+        let names: BTreeSet<&String> = self.topics.iter().map(|(name, ..)| name).collect();
+        self.incidents.extend(
+            names.into_iter().filter(|name| has_topic(name)).map(|name| (name.clone(), incident.clone())),
         );
     }
 
     pub(super) fn start(&mut self, library: ClientKind, mut spec: DriverSpec) -> Result<(), String> {
-        let topic = self.topics.iter().rposition(|(name, _)| *name == spec.topic).ok_or("unknown topic")?;
+        let topic = self.topics.iter().rposition(|(name, ..)| *name == spec.topic).ok_or("unknown topic")?;
         let op = match (spec.mode, self.topics[topic].1) {
             (Mode::Consume, Content::Transactions) => {
                 spec.settings.insert("isolation.level".to_owned(), "read_committed".to_owned());
@@ -184,17 +190,20 @@ impl<'a> Applications<'a> {
     }
 
     fn history_of(&self, chosen: impl Fn(&Client) -> bool) -> Day {
-        let empty = |(name, content): &(String, Content)| judge::Topic {
+        let empty = |(name, content, deleted): &(String, Content, Duration)| judge::Topic {
             is_table: *content == Content::Table,
-            outages: self.outages.iter().filter(|(of, _)| of == name).map(|(_, time)| time.clone()).collect(),
-            is_replicated: self.is_replicated,
-            lags: self
-                .reports
+            transaction_timeout: if *content == Content::Transactions {
+                TRANSACTION_TIMEOUT
+            } else {
+                Duration::ZERO
+            },
+            incidents: self
+                .incidents
                 .iter()
-                .filter_map(|(lost, copies)| {
-                    Some((*lost, Duration::from_secs(copies.topic(name).ok()?.lag_seconds)))
-                })
+                .filter(|(topic, _)| topic == name)
+                .map(|(_, incident)| incident.clone())
                 .collect(),
+            copies: self.copies.iter().filter(|copied| copied.at < *deleted).cloned().collect(),
             ..judge::Topic::default()
         };
         let mut topics: Vec<judge::Topic> = self.topics.iter().map(empty).collect();
@@ -208,6 +217,7 @@ impl<'a> Applications<'a> {
                     starts_at_end: client.spec.settings.values().any(|value| value == "latest"),
                     partitions: client.spec.partitions,
                     rewound: client.rewound,
+                    group: (!client.spec.group.is_empty()).then_some(GROUP),
                     commits: None,
                     reads: records::reads(&events, clock),
                     errors,
@@ -226,7 +236,7 @@ impl<'a> Applications<'a> {
                 });
             }
         }
-        Day { topics, delay: DELAY }
+        Day { topics, delay: DELAY, settling: SETTLING + self.options.rebalance_delay, is_virtual: false }
     }
 
     fn events(&self, client: &Client) -> Vec<Event> {

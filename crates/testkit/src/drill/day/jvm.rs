@@ -58,16 +58,28 @@ impl Jvm {
     }
 
     /// Changes topics, and waits for the result.
-    pub(super) fn administer(&mut self, op: &str, mut spec: DriverSpec) -> Result<(), String> {
+    pub(super) fn administer(&mut self, op: &str, spec: DriverSpec) -> Result<(), String> {
+        self.complete(op, spec).map(drop)
+    }
+
+    /// The ids of all records of a cluster.
+    pub(super) fn inventory(&mut self, spec: DriverSpec) -> Result<Vec<String>, String> {
+        let id = |event| if let Event::Rec { v, .. } = event { Some(v) } else { None };
+        Ok(self.complete("inventory", spec)?.into_iter().filter_map(id).collect())
+    }
+
+    fn complete(&mut self, op: &str, mut spec: DriverSpec) -> Result<Vec<Event>, String> {
         self.admins += 1;
         spec.client = format!("admin-{}", self.admins);
         self.send(op, &spec)?;
         let what = format!("{op} {} at {}", spec.topic, spec.bootstrap);
-        match wait_for(ADMIN_LIMIT, || {
-            self.events(&spec.client).into_iter().next().ok_or_else(|| what.clone())
-        })? {
-            Event::Err { msg, .. } => Err(format!("{what}: {msg}")),
-            _ => Ok(()),
+        let is_done = |events: &Vec<Event>| matches!(events.last(), Some(Event::Done { .. }));
+        let events = wait_for(ADMIN_LIMIT, || {
+            Some(self.events(&spec.client)).filter(is_done).ok_or_else(|| what.clone())
+        })?;
+        match &events[..] {
+            [.., Event::Err { msg, .. }, _] => Err(format!("{what}: {msg}")),
+            _ => Ok(events),
         }
     }
 

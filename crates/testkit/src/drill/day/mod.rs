@@ -1,6 +1,7 @@
 //! The drill `day`: applications of every kind run at their default settings, while everything happens that production brings.
 //!
-//! The drill acts as the operator, and reads Pointsman's status for that. The [judge](crate::judge) gets only what the applications saw.
+//! The drill acts as the operator, and reads Pointsman's status for that. The [judge](crate::judge) gets only what the applications saw, the times of the
+//! events, and what the brokers held.
 
 mod applications;
 mod endurance;

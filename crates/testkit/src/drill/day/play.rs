@@ -1,8 +1,10 @@
 //! The course of a day: which clients run, and what each event does.
 
+mod evidence;
 mod rounds;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use crate::clients::{DriverSpec, Mode, Reset, install};
 use crate::drill::pingpong::idempotent;
 use crate::etcd::Etcd;
 use crate::fleet::Instance;
+use crate::judge::{Loss, promises};
 use crate::process::Process;
 use crate::rng::Rng;
 
@@ -29,6 +32,8 @@ const PARTITIONS: u32 = 2;
 const KEYS_PER_PARTITION: u32 = 4;
 /// How long readers pause before a cluster is killed, so that it has unread records.
 const BACKLOG: Duration = Duration::from_millis(1500);
+/// With replication a loss comes after the window of the event before, and after the copier's time to catch up.
+const CALM: Duration = Duration::from_secs(12);
 /// With replication an outage lasts this long after new readers have started. The judge expects them to have the history by then.
 const HISTORY: Duration = Duration::from_secs(7);
 /// How long a fault of a fleet lasts: longer than a lease.
@@ -44,12 +49,19 @@ pub(super) struct Play<'a> {
     step: usize,
     /// The round of `--endurance`, or else 0.
     round: usize,
-    /// The chain and the index of the cluster that is down, and since when.
-    lost: Option<(usize, usize, Duration)>,
+    lost: Option<Lost>,
     orders_chain: usize,
     /// Whether both chains have records of the orders.
     has_migrated: bool,
     seasonal_partitions: u32,
+}
+
+/// A cluster that is down.
+struct Lost {
+    chain: usize,
+    index: usize,
+    /// From the loss until the standby was active.
+    failover: Range<Duration>,
 }
 
 #[derive(Clone, Copy)]
@@ -65,10 +77,8 @@ enum Role {
 impl<'a> Play<'a> {
     pub(super) fn new(options: &'a Options, setup: &'a Setup, journal: &'a Journal) -> Result<Self, String> {
         options.libraries.iter().try_for_each(|library| install(*library).map(drop))?;
-        let (applications, stage) = (
-            Applications::new(options, journal, setup.is_replicated)?,
-            Stage::spawn(options, setup, journal)?,
-        );
+        let (applications, stage) =
+            (Applications::new(options, journal)?, Stage::spawn(options, setup, journal)?);
         Ok(Self {
             options,
             setup,
@@ -138,8 +148,7 @@ impl<'a> Play<'a> {
             self.stage.chosen = rng.below(self.stage.instances.len());
             self.journal.note(&format!("{} {}", self.step, event.name()));
             let end = self.journal.clock.now() + unit * event.weight();
-            let done = self.apply(event).and_then(|()| self.stage.wait_serving());
-            done.map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
+            self.perform(event).map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
             sleep(end.saturating_sub(self.journal.clock.now()));
         }
         Ok(())
@@ -148,17 +157,17 @@ impl<'a> Play<'a> {
     fn finish(&mut self) -> Result<(), String> {
         self.step += 1;
         self.bring_back()?;
-        let following = self.stage.wait_following().map(drop);
+        let following = self.stage.wait_following();
         self.journal.note(&format!("{} last readers", self.step));
         self.start(Java, ORDERS, &[Role::Assign])?;
         self.start(Java, PAYMENTS, &[Role::Assign])?;
         self.start(Java, PRICES, &[Role::Assign])?;
         self.applications.close(|_| true)?;
-        self.stage.wait_serving().and(following)
+        self.stage.wait_serving().and(following)?;
+        self.note_copies(self.standbys()?, self.journal.clock.now())
     }
 
     fn apply(&mut self, event: Event) -> Result<(), String> {
-        super::readiness::before(event, &self.stage, self.options, self.journal)?;
         match event {
             Event::Switch(chain) => {
                 let standby = self.stage.chains[chain][1 - self.stage.active(chain)?].name();
@@ -187,6 +196,7 @@ impl<'a> Play<'a> {
             }
             Event::Delete => {
                 self.applications.close(|topic| topic == SEASONAL)?;
+                self.applications.mark_deleted(SEASONAL);
                 self.change_seasonal("delete")
             }
             Event::Create => {
@@ -250,16 +260,21 @@ impl<'a> Play<'a> {
     fn lose(&mut self, chain: usize) -> Result<(), String> {
         let active = self.stage.active(chain)?;
         self.stage.wait_following()?;
+        if self.setup.is_replicated {
+            sleep(CALM);
+        }
+        let (standbys, paused) = (self.standbys()?, self.journal.clock.now());
         self.applications.pause_readers()?;
         sleep(BACKLOG);
-        let (report, now) = (self.stage.wait_following()?, self.journal.clock.now());
-        self.applications.reports.extend(report.map(|report| (now, report)));
-        self.lost = Some((chain, active, now));
+        let now = self.journal.clock.now();
+        self.note(promises::Event::Stall, None, paused..now, None);
         self.stage.chains[chain][active].kill(&Vec::from_iter(0..self.options.brokers));
         self.applications.resume_readers()?;
-        let name = self.stage.chains[chain][active].name();
+        let name = self.stage.chains[chain][active].name().to_owned();
         self.journal.note(&format!("{name} is down"));
-        self.stage.wait_failover(name)?;
+        let moved = self.note_copies(standbys, now).and(self.stage.wait_failover(&name));
+        self.lost = Some(Lost { chain, index: active, failover: now..self.journal.clock.now() });
+        moved?;
         self.start(Java, PRICES, &[Role::Assign])?;
         self.start(Java, ORDERS, &[Role::Assign, Role::Group])?;
         if self.setup.is_replicated {
@@ -272,20 +287,18 @@ impl<'a> Play<'a> {
 
     /// Starts the lost cluster, if there is one.
     fn bring_back(&mut self) -> Result<(), String> {
-        let Some((chain, index, since)) = self.lost.take() else { return Ok(()) };
-        // One cluster has no standby, so its outage excuses nothing.
+        let Some(Lost { chain, index, failover }) = self.lost.take() else { return Ok(()) };
+        let (since, loss) = (failover.start, Loss { until: self.journal.clock.now(), is_final: false });
         if !self.setup.is_control {
-            let (last, has_migrated) = (self.stage.chains.len() - 1, self.has_migrated);
-            self.applications.add_outage(&(since..self.journal.clock.now()), |topic| match topic {
-                SEASONAL => chain == last,
-                PAYMENTS | PRICES => chain == 0,
-                _ => chain == 0 || has_migrated,
-            });
+            self.note(promises::Event::Failover, Some(chain), failover, Some(loss));
         }
         let cluster = &mut self.stage.chains[chain][index];
         cluster.restart(&Vec::from_iter(0..self.options.brokers))?;
         cluster.wait_ready()?;
         self.journal.note(&format!("{} is up", cluster.name()));
+        if self.setup.is_control {
+            self.note(promises::Event::Unavailable, None, since..self.journal.clock.now(), None);
+        }
         Ok(())
     }
 

@@ -28,26 +28,30 @@ pub(super) fn writes(spec: &DriverSpec, content: Content, events: &[Event], cloc
     let is_table = content == Content::Table;
     let write = |(seq, lead): (u64, &u64)| {
         let key = if is_table { seq / KEY_LEADS.len() as u64 + lead } else { seq % u64::from(spec.keys) };
-        let (partition, outcome) = known.get(&seq).copied().unwrap_or_default();
+        let (partition, outcome, _) = known.get(&seq).copied().unwrap_or_default();
+        // A record without an outcome was sent after the one before it.
+        let sent = known.range(..=seq).next_back().map_or(Duration::ZERO, |(_, (.., sent))| *sent);
         Write {
             id: format!("{}-{seq}", spec.client),
             key: format!("{}-{key}", spec.client),
             is_tombstone: is_table && seq.is_multiple_of(TOMBSTONE_EVERY),
             partition,
             transaction: (content == Content::Transactions).then_some(seq / TRANSACTION_RECORDS),
+            offset: None,
+            sent,
             outcome,
         }
     };
     (0..end).zip(KEY_LEADS.iter().cycle()).map(write).collect()
 }
 
-/// The partition and the outcome of records, by their numbers. Transactions count for partition 0, which every reader has.
-fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome)> {
-    let mut known = BTreeMap::new();
+/// The partition, the outcome and the time of sending of records, by their numbers. Transactions count for partition 0, which every reader has.
+fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome, Duration)> {
+    let (mut known, mut last_end) = (BTreeMap::new(), Duration::ZERO);
     for event in events {
         match *event {
-            Event::Ack { t, p, seq, .. } => {
-                known.insert(seq, (p, Outcome::Acknowledged(clock.at(t))));
+            Event::Ack { t, p, seq, sent, .. } => {
+                known.insert(seq, (p, Outcome::Acknowledged(clock.at(t)), clock.at(sent.unwrap_or(t))));
             }
             Event::Txn { t, n, end, .. } => {
                 let outcome = match end {
@@ -55,7 +59,10 @@ fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome)> {
                     TxnEnd::Aborted => Outcome::Aborted,
                     TxnEnd::Unknown => Outcome::Unknown,
                 };
-                known.extend((0..TRANSACTION_RECORDS).map(|i| (n * TRANSACTION_RECORDS + i, (0, outcome))));
+                known.extend(
+                    (0..TRANSACTION_RECORDS).map(|i| (n * TRANSACTION_RECORDS + i, (0, outcome, last_end))),
+                );
+                last_end = clock.at(t);
             }
             _ => {}
         }
@@ -66,7 +73,7 @@ fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome)> {
 pub(super) fn reads(events: &[Event], clock: Clock) -> Vec<Read> {
     let read = |event: &Event| match event {
         Event::Rec { t, p, o, v } => {
-            Some(Read { at: clock.at(*t), id: v.clone(), partition: *p, offset: *o })
+            Some(Read { at: clock.at(*t), id: v.clone(), partition: *p, offset: *o, epoch: 0 })
         }
         _ => None,
     };

@@ -8,7 +8,7 @@ use crate::judge::{Class, Kind, Verdict};
 const SECTIONS: [(Class, &str); 3] = [
     (Class::Fault, "Faults"),
     (Class::NeedsCopy, "Only a copy on the standby can prevent"),
-    (Class::Tolerated, "Also possible on one Kafka cluster"),
+    (Class::Tolerated, "Other effects that the promises allow"),
 ];
 
 pub(super) struct Report {

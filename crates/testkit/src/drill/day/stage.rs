@@ -205,13 +205,10 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Waits until every copy follows, as an operator does before a test of failover. Returns the report, if there is replication.
-    pub(super) fn wait_following(&self) -> Result<Option<Copies>, String> {
-        let following = || {
-            let copies = Copies::read(&self.instances[self.chosen])?;
-            copies.check(|_| true).map(|()| copies)
-        };
-        self.setup.is_replicated.then(|| poll(self.options.patience, following)).transpose()
+    /// Waits until every copy follows, as an operator does before a test of failover.
+    pub(super) fn wait_following(&self) -> Result<(), String> {
+        let following = || Copies::read(&self.instances[self.chosen])?.check(|_| true);
+        if self.setup.is_replicated { poll(self.options.patience, following) } else { Ok(()) }
     }
 
     /// Ends the instances, and returns a line for each whose log fails the day.

@@ -91,7 +91,7 @@ impl<'a> Stage<'a> {
             etcd: Etcd::members(etcd, &Vec::from_iter((0..MEMBERS).map(member_host)))?,
             witnesses: TOPICS[..spec.setup.chains().len()]
                 .iter()
-                .map(|topic| Witnesses::new(topic, spec.pace))
+                .map(|topic| Witnesses::new(topic, spec.pace, false))
                 .collect(),
             clusters,
             _haproxy: fleet::haproxy(dir, &[KAFKA], NEWCOMER + 1, ADMIN)?,

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn only_a_new_record_ends_a_pause_and_each_event_has_its_own() {
         let at = Duration::from_secs;
-        let read = |(time, id): (u64, &str)| Read { at: at(time), id: id.into(), partition: 0, offset: 0 };
+        let read =
+            |(time, id): (u64, &str)| Read { at: at(time), id: id.into(), partition: 0, offset: 0, epoch: 0 };
         let reads = [(1, "a"), (11, "b"), (13, "b"), (16, "c"), (19, "d")].map(read).to_vec();
         let reader = |name: &str| Reader { name: name.into(), reads: reads.clone(), ..Reader::default() };
         let readers = ["orders-java.group", "orders-java.group.4"].map(reader).to_vec();

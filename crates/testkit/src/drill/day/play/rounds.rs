@@ -21,7 +21,7 @@ impl Play<'_> {
     ) -> Result<Windows, String> {
         (self.round, self.step, self.has_migrated) = (self.round + 1, 0, self.orders_chain != 0);
         if self.round > 1 {
-            self.applications = Applications::new(self.options, self.journal, self.setup.is_replicated)?;
+            self.applications = Applications::new(self.options, self.journal)?;
         }
         self.start_clients()?;
         let played: Result<Windows, String> = events.iter().map(|event| self.timed(*event, rng)).collect();
@@ -35,12 +35,11 @@ impl Play<'_> {
         let event = self.spare_first_instance(event, rng);
         self.journal.note(&format!("{}.{} {}", self.round, self.step, event.name()));
         let begun = self.journal.clock.now();
-        let done = self.apply(event).and_then(|()| self.stage.wait_serving());
-        done.map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
+        self.perform(event).map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
         sleep(AFTERMATH);
         self.applications.wait_steady();
         // Before a loss the drill itself pauses the readers.
-        let begun = self.lost.map_or(begun, |(.., killed)| killed.max(begun));
+        let begun = self.lost.as_ref().map_or(begun, |lost| lost.failover.start.max(begun));
         Ok((event, begun..self.journal.clock.now()))
     }
 

@@ -1,0 +1,132 @@
+//! The rules that the simulator switches off, to prove that it finds their absence. A release build has no such switch.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+/// A rule of replication. Those up to [`Self::Resend`] are the synchronous ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rule {
+    /// An acknowledgement waits for the copy.
+    Acknowledgement,
+    /// Consumers get only what is copied.
+    Watermark,
+    /// An OffsetCommit waits.
+    Commit,
+    /// The commit of a transaction waits.
+    Transaction,
+    /// A failover completes the transactions whose copy has begun.
+    Completion,
+    /// A new topic or partition waits.
+    Topic,
+    /// No answer leaves without a standby before that is decided.
+    Decision,
+    /// A standby is in sync only when it has caught up.
+    CatchUp,
+    /// Only a standby in sync takes over.
+    Eligibility,
+    /// Offsets continue at a failover, and the tail of the lost cluster is discarded.
+    Continuity,
+    /// A copied batch is recognised when it is resent.
+    Resend,
+    /// The copier follows its source, and reports what it lacks.
+    Progress,
+    /// A place is stored before its first batch is written.
+    StoredPlace,
+    /// The producer id and the sequence of a copy say where it belongs.
+    Address,
+    /// The offset of each copy is checked, and a misplaced one is hidden.
+    Placement,
+    /// The first batch of a producer id goes alone.
+    FirstBatch,
+    /// A client's batch that arrives amid a copy is hidden.
+    Stray,
+    /// Aborted records are not copied.
+    Committed,
+    /// Fillers take the offsets of gaps.
+    Gap,
+    /// Clients get no fillers.
+    Filler,
+    /// Committed offsets are copied.
+    Offsets,
+    /// A commit that goes back is written on all clusters at once.
+    Rewind,
+    /// A table whose copy may have missed tombstones is copied anew.
+    Tombstone,
+    /// A planned switch waits for the copy.
+    Handover,
+    /// Offsets jump at a failover.
+    Jump,
+    /// Late records are delivered.
+    Late,
+    /// A batch of late records has its former number, so it is delivered once.
+    Once,
+    /// A late record does not replace a newer value.
+    Newest,
+    /// Produces are held while late records of a table are written.
+    Hold,
+    /// A copier writes only while its instance has a permit.
+    Permit,
+    /// A migration waits for the copy.
+    Migration,
+    /// The copy of a scattered log waits for the groups that have to go back.
+    ScatteredGroups,
+    /// Readers wait for a standby with a span.
+    ScatteredReaders,
+    /// A table first delivers the spans of a standby.
+    ScatteredTable,
+    /// The places of a standby stay as long as it has a span.
+    ScatteredPlaces,
+}
+
+static OFF: AtomicU64 = AtomicU64::new(0);
+
+impl Rule {
+    /// All of them with their names.
+    pub const ALL: [(&str, Self); 35] = [
+        ("acknowledgement", Self::Acknowledgement),
+        ("watermark", Self::Watermark),
+        ("commit", Self::Commit),
+        ("transaction", Self::Transaction),
+        ("completion", Self::Completion),
+        ("topic", Self::Topic),
+        ("decision", Self::Decision),
+        ("catch-up", Self::CatchUp),
+        ("eligibility", Self::Eligibility),
+        ("continuity", Self::Continuity),
+        ("resend", Self::Resend),
+        ("progress", Self::Progress),
+        ("stored-place", Self::StoredPlace),
+        ("address", Self::Address),
+        ("placement", Self::Placement),
+        ("first-batch", Self::FirstBatch),
+        ("stray", Self::Stray),
+        ("committed", Self::Committed),
+        ("gap", Self::Gap),
+        ("filler", Self::Filler),
+        ("offsets", Self::Offsets),
+        ("rewind", Self::Rewind),
+        ("tombstone", Self::Tombstone),
+        ("handover", Self::Handover),
+        ("jump", Self::Jump),
+        ("late", Self::Late),
+        ("once", Self::Once),
+        ("newest", Self::Newest),
+        ("hold", Self::Hold),
+        ("permit", Self::Permit),
+        ("migration", Self::Migration),
+        ("scattered-groups", Self::ScatteredGroups),
+        ("scattered-readers", Self::ScatteredReaders),
+        ("scattered-table", Self::ScatteredTable),
+        ("scattered-places", Self::ScatteredPlaces),
+    ];
+
+    /// Whether it applies. Without debug assertions it always does.
+    #[inline]
+    pub fn holds(self) -> bool {
+        !cfg!(debug_assertions) || OFF.load(Relaxed) & 1 << self as u32 == 0
+    }
+
+    /// Switches it off for the rest of the process, if this build allows that.
+    pub fn switch_off(self) {
+        OFF.fetch_or(1 << self as u32, Relaxed);
+    }
+}

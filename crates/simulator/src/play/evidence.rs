@@ -1,0 +1,89 @@
+//! What the judge learns beside the applications' notes: when each event happened, and which records the brokers had a copy of.
+
+use super::Play;
+use crate::{setup::Synchronous, sys};
+use pointsman_testkit::judge::{
+    Copied, Incident, Loss,
+    promises::{Event, Mode},
+};
+use std::{ops::Range, time::Duration};
+
+/// The topics that an event concerns.
+#[derive(Clone, Copy)]
+pub(super) enum Scope {
+    All,
+    Chain(usize),
+    Cluster(&'static str),
+    Orders,
+}
+
+impl Play {
+    /// Notes an event that ends now.
+    pub(super) fn note(&self, event: Event, scope: Scope, since: Duration) {
+        self.note_during(event, scope, since..sys::now(), None);
+    }
+
+    pub(super) fn note_during(&self, event: Event, scope: Scope, time: Range<Duration>, loss: Option<Loss>) {
+        let incident = Incident { event, mode: self.mode(), time, loss };
+        crate::log::note(&format!("{incident:?}"));
+        let other =
+            incident.for_other_chains().filter(|_| self.has_chain(scope, self.stage.setup.home_chain()));
+        for (index, topic) in self.applications.day().topics.iter_mut().enumerate() {
+            topic.incidents.extend(if self.concerns(scope, index) {
+                Some(incident.clone())
+            } else {
+                other.clone()
+            });
+        }
+    }
+
+    /// Automatic failbacks are planned switches whose times only Pointsman knows.
+    pub(super) fn note_failbacks(&mut self) -> Result<(), String> {
+        for chain in 0..self.stage.setup.chains.len() {
+            for time in self.stage.failbacks(chain)? {
+                self.note_during(Event::Switch, Scope::Chain(chain), time, None);
+            }
+        }
+        Ok(())
+    }
+
+    /// Looks into the logs of the brokers. Every cluster has to be up.
+    pub(super) fn note_copies(&self) {
+        if self.stage.setup.is_replicated && !self.stage.setup.excludes_orders {
+            for (topic, name) in self.applications.day().topics.iter_mut().zip(self.applications.names()) {
+                topic.copies.push(Copied { at: sys::now(), ids: self.stage.copied(name) });
+            }
+        }
+    }
+
+    /// The day has `orders`, `prices`, and then the topics of the last chain.
+    fn concerns(&self, scope: Scope, topic: usize) -> bool {
+        let last = self.stage.setup.chains.len() - 1;
+        match (scope, topic) {
+            (Scope::Orders, _) => topic == 0,
+            (_, 0) => self.has_chain(scope, 0) || (self.migrations > 0 && self.has_chain(scope, last)),
+            (_, 1) => self.has_chain(scope, 0),
+            _ => self.has_chain(scope, last),
+        }
+    }
+
+    fn has_chain(&self, scope: Scope, chain: usize) -> bool {
+        match scope {
+            Scope::All => true,
+            Scope::Chain(meant) => meant == chain,
+            Scope::Cluster(name) => self.stage.setup.chains[chain].contains(&name),
+            Scope::Orders => false,
+        }
+    }
+
+    fn mode(&self) -> Mode {
+        let setup = &self.stage.setup;
+        match (setup.is_replicated, setup.is_one_log) {
+            (true, _) if setup.turns_replication_on => Mode::FirstCopy,
+            (true, _) if setup.synchronous == Some(Synchronous::Clean) => Mode::Synchronous,
+            (true, _) => Mode::Asynchronous,
+            (false, true) => Mode::OneLog,
+            (false, false) => Mode::SwitchPoint,
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! What the simulator reads from the brokers and does to them, past Pointsman.
+
+use super::{PATIENCE, Stage};
+use crate::{applications::id_in, setup::TOMBSTONES, sys};
+use pointsman_core::log::copy::Fetched;
+use pointsman_sandbox::{Action, Cluster, Injected};
+use pointsman_wire::ApiKey;
+use std::{
+    collections::HashSet,
+    sync::Arc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
+
+impl Stage {
+    /// The ids of a topic's records that are on more than one cluster.
+    pub(crate) fn copied(&self, topic: &str) -> HashSet<String> {
+        let (name, mut seen) = (self.real(topic), HashSet::new());
+        let all = self.clusters.values().flat_map(|cluster| ids(cluster, &name));
+        all.filter(|id| !seen.insert(id.clone())).collect()
+    }
+
+    /// Runs until somebody fetches records of one of these topics from a cluster, or for `limit`.
+    pub(crate) fn await_fetch(&mut self, cluster: &str, topics: &[&str], limit: Duration) {
+        let (cluster, names) =
+            (self.clusters[cluster].clone(), Vec::from_iter(topics.iter().map(|of| self.real(of))));
+        let count = || names.iter().map(|name| cluster.fetches(name)).sum::<usize>();
+        let (before, deadline) = (count(), sys::now() + limit);
+        while count() == before && sys::now() < deadline {
+            self.machine.run_for(self.setup.latency.max(Duration::from_millis(1)));
+        }
+    }
+
+    pub(crate) fn refuse_produces(&self, cluster: &str, topic: Option<&str>) {
+        self.clusters[cluster].refuse_produces(topic);
+    }
+
+    pub(crate) fn refuse_for(&mut self, name: &str, topic: &str, time: Duration) {
+        let cluster = self.clusters[name].clone();
+        cluster.refuse_produces(Some(&self.real(topic)));
+        self.machine.spawn(name, async move {
+            sleep(time).await;
+            cluster.refuse_produces(None);
+        });
+    }
+
+    /// Runs until a cluster has answered one more Produce. It takes the requests behind that one.
+    pub(crate) fn accept_after_next_refusal(&mut self, name: &str) {
+        let (cluster, answered) = (self.clusters[name].clone(), CancellationToken::new());
+        let mut waiting = self.machine.spawn(name, answered.clone().cancelled_owned());
+        let action = Action::Alter(Arc::new(move |_| {
+            cluster.refuse_produces(None);
+            answered.cancel();
+        }));
+        self.inject(name, Injected { api: ApiKey::PRODUCE.0, broker: None, times: 1, action });
+        self.machine.finish(&mut waiting, PATIENCE);
+    }
+
+    pub(crate) fn inject(&self, cluster: &str, injected: Injected) {
+        self.clusters[cluster].inject(injected);
+    }
+
+    /// The name of a topic on the clusters.
+    pub(crate) fn real(&self, topic: &str) -> String {
+        format!("{}{topic}", self.setup.prefix)
+    }
+
+    /// Lets a cluster compact a table every few seconds.
+    pub(super) fn start_cleaner(&mut self, cluster: &str, table: &str) {
+        let (interval, expires) = (self.setup.scaled(COMPACTION_INTERVAL), self.setup.expires_tombstones());
+        self.machine
+            .spawn(cluster, compact(self.clusters[cluster].clone(), self.real(table), interval, expires));
+    }
+}
+
+fn ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
+    let mut ids = HashSet::new();
+    for records in cluster.batches(topic) {
+        let fetched = Fetched { records, ..Fetched::default() };
+        for batch in fetched.batches().expect("sound batches").iter().filter(|batch| batch.is_committed) {
+            let read = batch.each(|record| {
+                ids.extend(id_in(record.content));
+                Ok(())
+            });
+            read.expect("sound records");
+        }
+    }
+    ids
+}
+
+async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration, expires: bool) {
+    loop {
+        sleep(interval).await;
+        let horizon = SystemTime::now().duration_since(UNIX_EPOCH + TOMBSTONES).ok().filter(|_| expires);
+        cluster.compact_before(
+            &topic,
+            horizon.and_then(|at| at.as_millis().try_into().ok()).unwrap_or(i64::MIN),
+        );
+    }
+}

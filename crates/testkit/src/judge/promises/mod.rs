@@ -1,0 +1,159 @@
+//! What Pointsman promises for each mode and event. The judge excuses nothing else, and the page Guarantees is generated from it.
+
+#[cfg(test)]
+mod page;
+mod table;
+
+use std::time::Duration;
+
+/// The standby has a record or a commit after so much time without an event.
+pub const COPIED_WITHIN: Duration = Duration::from_secs(2);
+
+/// How a chain keeps the records of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// `replication: synchronous`, with a standby in sync.
+    Synchronous,
+    /// `replication: asynchronous`.
+    Asynchronous,
+    /// Replication, while the log is not yet whole on both clusters.
+    FirstCopy,
+    /// `positions: one_log`.
+    OneLog,
+    /// `positions: switch_point`.
+    SwitchPoint,
+    /// `replication: identical_offsets`.
+    IdenticalOffsets,
+    /// `replication: mirrormaker2`.
+    MirrorMaker,
+    /// `mode: passthrough`.
+    Passthrough,
+}
+
+/// Something that applications may notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// A command or a failback moves a chain while its old cluster works.
+    Switch,
+    /// The active cluster is lost, and a standby takes over.
+    Failover,
+    /// A lost cluster returns, or an empty one replaces it.
+    Return,
+    /// In a mesh, the chain that coordinates the groups loses a cluster or gets it back.
+    HomeChain,
+    /// A topic moves to another chain.
+    Migration,
+    /// A group's offsets are reset.
+    Reset,
+    /// Replication is turned on for logs that lie on several clusters.
+    Replication,
+    /// An instance with peers restarts, dies, or is paused or cut off.
+    Instance,
+    /// The same without peers, so what it knew of transactions is gone.
+    LoneInstance,
+    /// A fleet loses etcd.
+    Etcd,
+    /// Connections break, or a minority of brokers fails.
+    Connections,
+    /// A process stands still, or a broker refuses writes, for too short a time for a failover.
+    Stall,
+    /// A standby is down.
+    Standby,
+    /// The active cluster is lost, and no other may take over.
+    Unavailable,
+}
+
+/// An effect that an event may have. Each has its bound in the judge, and its words in the manual.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Records that only the lost cluster has are missing until it returns.
+    UncopiedLost,
+    /// So is the uncopied part of a committed transaction.
+    HalfTransaction,
+    /// Running readers of a table pass over the values on the lost cluster.
+    ValuesPassed,
+    /// Readers get the records of a former cluster only when it serves again.
+    Stranded,
+    /// A record in flight is written twice.
+    Resent,
+    /// The same, only without idempotence.
+    ResentPlain,
+    /// The same, only if one of these events has met the record too.
+    ResentWith(&'static [Event]),
+    /// An uncopied record gets a second offset.
+    UncopiedAgain,
+    /// A record of the lost cluster gets a second offset.
+    MovedAgain,
+    /// The current values of a table get second offsets.
+    ValuesAgain,
+    /// A group reads again what it has read since a cluster was lost.
+    OutageAgain,
+    /// Records can be without a copy from then on.
+    NoCopyYet,
+    /// A group reads again what it has not committed.
+    Uncommitted,
+    /// A group reads again what it has committed within [`COPIED_WITHIN`].
+    UncopiedCommits,
+    /// The group that is reset reads everything again.
+    Rewound,
+    /// Records in flight of a producer without idempotence change places.
+    Retried,
+    /// Uncopied records come after newer ones.
+    UncopiedLate,
+    /// Unread records come after newer ones.
+    UnreadLate,
+    /// A transaction has to be aborted.
+    Abort,
+    /// A producer with a commit in flight is fenced.
+    Fenced,
+    /// A consumer reports an error, and goes on.
+    ConsumerError,
+    /// A producer without transactions reports an error, and goes on.
+    ProducerError,
+    /// Clients pause for as long as the event lasts.
+    Lasts,
+    /// Clients pause for so many seconds.
+    Pause(u64),
+    /// Groups pause for their session timeout.
+    Session,
+    /// The copy and the late records of a topic wait for the timeout of its transactions.
+    OpenTransaction,
+    /// Readers wait until the lost cluster returns.
+    History,
+    /// Words for a mode or a client that only a drill of its own judges. They excuse nothing here.
+    Other(&'static str),
+}
+
+/// A row of the table. An empty list promises that nothing of that kind happens.
+#[derive(Debug)]
+pub struct Promise {
+    event: Event,
+    /// Empty for all modes that have no row of their own.
+    modes: &'static [Mode],
+    lost: &'static [Effect],
+    repeated: &'static [Effect],
+    reordered: &'static [Effect],
+    errors: &'static [Effect],
+    paused: &'static [Effect],
+}
+
+impl Promise {
+    /// The row for an event in a mode.
+    pub fn of(mode: Mode, event: Event) -> &'static Self {
+        let fits = |row: &&Self| row.event == event && (row.modes.is_empty() || row.modes.contains(&mode));
+        table::ROWS.iter().find(fits).expect("a row for each mode and event")
+    }
+
+    /// Whether the event may have this effect.
+    pub fn allows(&self, effect: Effect) -> bool {
+        self.effects().any(|allowed| allowed == effect)
+    }
+
+    pub(super) fn effects(&self) -> impl Iterator<Item = Effect> {
+        self.columns().into_iter().flatten().copied()
+    }
+
+    fn columns(&self) -> [&'static [Effect]; 5] {
+        [self.lost, self.repeated, self.reordered, self.errors, self.paused]
+    }
+}

@@ -1,0 +1,145 @@
+//! The tables of the page Guarantees. Each replaces the first table below its heading.
+
+use super::{COPIED_WITHIN, Effect, Event, Mode, Promise, table::ROWS};
+use std::{env, fs};
+
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/guarantees.md");
+const HEADINGS: [&str; 3] = ["## Planned switch", "## Failover", "## Other events"];
+
+#[test]
+fn the_page_guarantees_has_the_table_of_promises() {
+    let page = HEADINGS.iter().fold(fs::read_to_string(PAGE).unwrap(), |mut page, heading| {
+        let after = |from: usize, text: &str| from + page[from..].find(text).expect(heading);
+        let start = after(after(0, heading), "\n|") + 1;
+        let end = after(start, "|\n\n") + 2;
+        page.replace_range(start..end, &table(heading));
+        page
+    });
+    if env::var_os("UPDATE_GOLDEN").is_some() {
+        fs::write(PAGE, &page).unwrap();
+    }
+    assert!(fs::read_to_string(PAGE).unwrap() == page, "{PAGE} is stale (UPDATE_GOLDEN=1 writes it)");
+}
+
+#[test]
+fn each_mode_has_a_row_for_each_event_and_each_row_counts() {
+    let modes = Vec::from_iter(ROWS.iter().flat_map(|row| row.modes));
+    for row in ROWS {
+        let found = Vec::from_iter(modes.iter().map(|mode| Promise::of(**mode, row.event)));
+        assert!(found.iter().any(|found| found.modes == row.modes), "{row:?}");
+    }
+}
+
+fn table(heading: &str) -> String {
+    let first = if heading == HEADINGS[2] { "event" } else { "mode" };
+    let head = format!("| {first} | lost or skipped | repeated | reordered | errors | longest pause |\n");
+    let rows = ROWS.iter().filter(|row| row.heading() == heading).map(Promise::line);
+    head + &"| --- ".repeat(6) + "|\n" + &String::from_iter(rows)
+}
+
+impl Promise {
+    fn heading(&self) -> &'static str {
+        match self.event {
+            Event::Switch => HEADINGS[0],
+            Event::Failover => HEADINGS[1],
+            _ => HEADINGS[2],
+        }
+    }
+
+    fn line(&self) -> String {
+        let modes = Vec::from_iter(self.modes.iter().map(|mode| mode.name())).join(", ");
+        let has_others = ROWS.iter().filter(|row| row.event == self.event).count() > 1;
+        let title = match (self.event, &*modes) {
+            (Event::Switch | Event::Failover, _) => modes,
+            (event, "") if has_others => format!("{}: other modes", event.name()),
+            (event, "") => event.name().to_owned(),
+            (event, _) => format!("{}: {modes}", event.name()),
+        };
+        let cell = |(effects, joint): (&[Effect], &str)| match effects {
+            [] => "none".to_owned(),
+            _ => Vec::from_iter(effects.iter().map(|effect| effect.words())).join(joint),
+        };
+        let cells = self.columns().into_iter().zip(["; ", "; ", "; ", "; ", " + "]).map(cell);
+        format!("| {title} | {} |\n", Vec::from_iter(cells).join(" | "))
+    }
+}
+
+impl Mode {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Synchronous => "`synchronous`",
+            Self::Asynchronous => "`asynchronous`",
+            Self::FirstCopy => "first copy",
+            Self::OneLog => "one log",
+            Self::SwitchPoint => "default",
+            Self::IdenticalOffsets => "identical offsets",
+            Self::MirrorMaker => "MirrorMaker 2",
+            Self::Passthrough => "passthrough",
+        }
+    }
+}
+
+impl Event {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Switch => "a planned switch happens",
+            Self::Failover => "a failover happens",
+            Self::Return => "a cluster returns",
+            Self::HomeChain => "the [home chain](mesh.md) of a group loses or regains a cluster",
+            Self::Migration => "a topic is migrated",
+            Self::Reset => "offsets are reset",
+            Self::Replication => "replication begins after switches",
+            Self::Instance => "an instance stops",
+            Self::LoneInstance => "an instance without peers stops",
+            Self::Etcd => "etcd fails",
+            Self::Connections => "connections break",
+            Self::Stall => "a process stalls briefly",
+            Self::Standby => "a standby fails",
+            Self::Unavailable => "no cluster can serve",
+        }
+    }
+}
+
+impl Effect {
+    fn words(self) -> String {
+        match self {
+            Self::UncopiedLost => "uncopied records, unless the cluster returns",
+            Self::HalfTransaction => "that can be a part of a committed transaction",
+            Self::ValuesPassed => "running readers of a compacted topic never get them",
+            Self::Stranded => "unread records are [stranded](../reference/glossary.md#stranded-records)",
+            Self::Resent => "writes in flight",
+            Self::ResentPlain | Self::Retried => "writes in flight without idempotence",
+            Self::ResentWith(events) => {
+                let names = Vec::from_iter(
+                    events.iter().filter(|event| **event != Event::LoneInstance).map(|event| event.name()),
+                );
+                return format!("writes in flight, if also {}", names.join(" or "));
+            }
+            Self::UncopiedAgain => "uncopied records that were read",
+            Self::MovedAgain => "records of the lost cluster, at new offsets",
+            Self::ValuesAgain => "current values of compacted topics",
+            Self::OutageAgain => "reads of the outage, [for some consumers](one-log.md#limits)",
+            Self::NoCopyYet => {
+                "none, but records can [lack a copy](replication.md#records-on-several-clusters)"
+            }
+            Self::OpenTransaction => "`transaction.timeout.ms` for late records behind an open transaction",
+            Self::Uncommitted => "uncommitted reads",
+            Self::UncopiedCommits => {
+                return format!("reads that were not committed {} s before", COPIED_WITHIN.as_secs());
+            }
+            Self::Rewound => "what the reset asks for",
+            Self::UncopiedLate => "uncopied records come late",
+            Self::UnreadLate => "unread records come late",
+            Self::Abort => "abort",
+            Self::Fenced => "fenced",
+            Self::ConsumerError => "consumer",
+            Self::ProducerError => "producer",
+            Self::Lasts => "its length",
+            Self::Pause(seconds) => return format!("{seconds} s"),
+            Self::Session => "`session.timeout.ms` for groups",
+            Self::History => "the outage for readers of its records",
+            Self::Other(words) => words,
+        }
+        .to_owned()
+    }
+}

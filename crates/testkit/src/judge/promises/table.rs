@@ -1,0 +1,159 @@
+//! The rows. After a change, `UPDATE_GOLDEN=1 cargo test -p pointsman-testkit --lib promises` rewrites the tables of Guarantees.
+
+use super::{Effect, Effect::*, Event, Mode::*, Promise};
+
+const NOTHING: Promise = Promise {
+    event: Event::Stall,
+    modes: &[],
+    lost: &[],
+    repeated: &[],
+    reordered: &[],
+    errors: &[],
+    paused: &[],
+};
+
+/// What clients of one Kafka cluster see when a broker fails.
+const RECONNECT: Promise = Promise {
+    repeated: &[ResentPlain, Uncommitted],
+    reordered: &[Retried],
+    errors: &[ConsumerError, ProducerError],
+    paused: &[Lasts, Pause(2), Session],
+    ..NOTHING
+};
+
+/// The new cluster does not know a batch whose acknowledgement was lost before a move.
+const RESENT_AFTER_FAULT: Effect =
+    ResentWith(&[Event::Instance, Event::LoneInstance, Event::Etcd, Event::Connections]);
+
+const SWITCH: Promise =
+    Promise { event: Event::Switch, repeated: &[RESENT_AFTER_FAULT], paused: &[Pause(5)], ..NOTHING };
+
+const FAILOVER: Promise = Promise {
+    event: Event::Failover,
+    errors: &[Abort, Fenced, ConsumerError, ProducerError],
+    paused: &[Pause(8)],
+    ..NOTHING
+};
+
+/// The first row that fits counts.
+pub(super) const ROWS: &[Promise] = &[
+    Promise { modes: &[Synchronous, Asynchronous, FirstCopy, OneLog], ..SWITCH },
+    Promise {
+        modes: &[SwitchPoint],
+        lost: &[Stranded, Other("`latest` can skip")],
+        repeated: &[RESENT_AFTER_FAULT, Uncommitted],
+        reordered: &[Other("reads until the member rejoins")],
+        errors: &[ConsumerError],
+        paused: &[Pause(5), Other("`consumer_drain` for consumers")],
+        ..SWITCH
+    },
+    Promise { modes: &[IdenticalOffsets], repeated: &[Uncommitted], errors: &[ConsumerError], ..SWITCH },
+    Promise {
+        modes: &[MirrorMaker],
+        lost: &[Other("up to 5 offsets of a partition may be uncopied")],
+        repeated: &[Other("reads since the checkpoint")],
+        reordered: &[Other("late copies")],
+        errors: &[ConsumerError],
+        ..SWITCH
+    },
+    Promise { event: Event::Switch, ..PASSTHROUGH },
+    Promise {
+        modes: &[Synchronous],
+        repeated: &[ResentPlain, ResentWith(&[Event::Instance, Event::LoneInstance]), Uncommitted],
+        ..FAILOVER
+    },
+    Promise {
+        modes: &[Asynchronous],
+        lost: &[UncopiedLost, HalfTransaction],
+        repeated: &[Resent, UncopiedAgain, UncopiedCommits],
+        reordered: &[UncopiedLate, Retried],
+        ..FAILOVER
+    },
+    Promise {
+        modes: &[FirstCopy],
+        lost: &[UncopiedLost, HalfTransaction, ValuesPassed],
+        repeated: &[Resent, MovedAgain, UncopiedCommits],
+        reordered: &[UncopiedLate, UnreadLate, Retried],
+        paused: &[Pause(8), History],
+        ..FAILOVER
+    },
+    Promise {
+        modes: &[OneLog],
+        lost: &[Other("unread records, until the cluster is back"), ValuesPassed],
+        repeated: &[Resent, MovedAgain, Uncommitted],
+        reordered: &[UnreadLate, Retried],
+        paused: &[Pause(8), History],
+        ..FAILOVER
+    },
+    Promise {
+        modes: &[SwitchPoint],
+        lost: &[Stranded],
+        repeated: &[Resent, Uncommitted],
+        reordered: &[UnreadLate, Retried],
+        ..FAILOVER
+    },
+    Promise {
+        modes: &[IdenticalOffsets],
+        lost: &[Other("uncopied records")],
+        repeated: &[ResentPlain, Uncommitted],
+        reordered: &[Retried],
+        errors: &[Other("producers of uncopied records can fail"), ConsumerError, ProducerError],
+        ..FAILOVER
+    },
+    Promise {
+        modes: &[MirrorMaker],
+        lost: &[Other("uncopied records")],
+        repeated: &[Resent, Other("reads since the checkpoint")],
+        reordered: &[Other("late copies"), Retried],
+        ..FAILOVER
+    },
+    PASSTHROUGH,
+    Promise {
+        event: Event::Return,
+        modes: &[Synchronous, Asynchronous],
+        paused: &[Pause(2), OpenTransaction],
+        ..NOTHING
+    },
+    Promise {
+        event: Event::Return,
+        repeated: &[Uncommitted, OutageAgain],
+        errors: &[ConsumerError],
+        paused: &[Pause(20)],
+        ..NOTHING
+    },
+    Promise { event: Event::Standby, modes: &[Synchronous], paused: &[Pause(5)], ..NOTHING },
+    Promise { event: Event::Standby, modes: &[Asynchronous], ..NOTHING },
+    Promise { event: Event::Standby, paused: &[Lasts], ..NOTHING },
+    Promise { event: Event::Replication, lost: &[NoCopyYet], repeated: &[ValuesAgain], ..NOTHING },
+    Promise {
+        event: Event::HomeChain,
+        repeated: &[Uncommitted],
+        errors: &[ConsumerError],
+        paused: &[Lasts, Pause(9)],
+        ..NOTHING
+    },
+    Promise { event: Event::Migration, ..SWITCH },
+    Promise {
+        event: Event::Reset,
+        repeated: &[Rewound],
+        errors: &[ConsumerError],
+        paused: &[Pause(2)],
+        ..NOTHING
+    },
+    Promise { event: Event::Instance, ..RECONNECT },
+    Promise { event: Event::LoneInstance, errors: &[Abort, ConsumerError, ProducerError], ..RECONNECT },
+    Promise { event: Event::Etcd, ..RECONNECT },
+    Promise { event: Event::Connections, ..RECONNECT },
+    Promise { event: Event::Stall, paused: &[Lasts], ..NOTHING },
+    Promise { event: Event::Unavailable, errors: FAILOVER.errors, ..RECONNECT },
+];
+
+const PASSTHROUGH: Promise = Promise {
+    event: Event::Failover,
+    modes: &[Passthrough],
+    lost: &[Other("anything: offsets are not translated")],
+    repeated: &[Other("anything")],
+    reordered: &[Other("batches in flight")],
+    errors: &[Other("any")],
+    paused: &[Pause(8), Session],
+};

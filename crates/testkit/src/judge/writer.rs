@@ -1,0 +1,72 @@
+//! The rules for one writer, and for the copies of its records.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use super::promises::{COPIED_WITHIN, Effect, Event};
+use super::{Copied, Error, Evidence, Kind, Verdict, Write, Writer};
+
+pub(super) fn judge(evidence: &Evidence<'_>, writer: &Writer) -> Verdict {
+    let acknowledged = || writer.writes.iter().filter_map(Write::acknowledged);
+    let mut verdict = Verdict::new(&writer.name, acknowledged().collect());
+    for error in &writer.errors {
+        verdict.add(kind_of(evidence, writer, error), || error.text());
+    }
+    if acknowledged().all(|at| at < writer.alive_at) {
+        verdict.add(Kind::Dead, || format!("no acknowledgement after {:.1?}", writer.alive_at));
+    }
+    for write in &writer.writes {
+        let flight = write.flight(write.sent);
+        if evidence.is_too_long(&flight, Duration::ZERO) {
+            verdict.add(Kind::Silence, || format!("{} was in flight at {flight:.1?}", write.id));
+        }
+    }
+    let is_due = |copied: &&Copied| !evidence.allows(Effect::NoCopyYet, &(Duration::ZERO..copied.at));
+    for copied in evidence.topic.copies.iter().filter(is_due) {
+        for write in overdue(evidence, writer, copied) {
+            verdict
+                .add(Kind::Uncopied, || format!("{} of {:.1?}, at {:.1?}", write.id, write.sent, copied.at));
+        }
+    }
+    verdict
+}
+
+fn kind_of(evidence: &Evidence<'_>, writer: &Writer, error: &Error) -> Kind {
+    if error.is_fatal && evidence.outages.iter().any(|outage| outage.explains_doubt(writer, error.at)) {
+        return Kind::CommitInDoubt;
+    }
+    let has_transactions = writer.writes.iter().any(|write| write.transaction.is_some());
+    evidence.kind_of(error, if has_transactions { Effect::Abort } else { Effect::ProducerError })
+}
+
+/// The records that the standby lacks, although the copier has had the time.
+fn overdue<'a>(evidence: &Evidence<'_>, writer: &'a Writer, copied: &Copied) -> Vec<&'a Write> {
+    let Evidence { topic, day, .. } = evidence;
+    let returns = topic.incidents.iter().filter(|incident| incident.event == Event::Return);
+    let returned = returns
+        .map(|incident| incident.time.start)
+        .filter(|at| *at <= copied.at)
+        .max()
+        .map(|at| evidence.rejoined(at));
+    let mut keys = HashSet::new();
+    let sent =
+        writer.writes.iter().rev().filter(|write| write.sent <= copied.at || copied.ids.contains(&write.id));
+    // Compaction may have removed the others.
+    let kept = sent.filter(|write| !topic.is_table || (keys.insert(&write.key) && !write.is_tombstone));
+    let had_time = |at: Duration| {
+        evidence.calm(&(at.max(returned.unwrap_or_default())..copied.at)) > COPIED_WITHIN + day.delay
+    };
+    let was_destroyed = |write| {
+        evidence.outages.iter().any(|outage| outage.time.start < copied.at && outage.has_destroyed(write))
+    };
+    // Only a destroyed cluster takes copies with it.
+    let losses = topic.incidents.iter().filter(|incident| incident.loss.is_some_and(|loss| loss.is_final));
+    let destroyed = losses.map(|incident| incident.time.start).filter(|at| *at < copied.at).max();
+    let before = topic.copies.iter().rfind(|before| before.at < copied.at && Some(before.at) > destroyed);
+    let was_copied = |write: &Write| before.is_some_and(|before| before.ids.contains(&write.id));
+    kept.filter(|write| !copied.ids.contains(&write.id))
+        .filter(|write| {
+            write.acknowledged().is_some_and(|at| was_copied(write) || had_time(at)) && !was_destroyed(write)
+        })
+        .collect()
+}
