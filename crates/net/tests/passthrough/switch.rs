@@ -79,8 +79,7 @@ async fn without_a_cluster_connections_are_refused_within_100_ms() {
     let (mut best, mut tries) = (DEADLINE, 0);
     while tries < 10 || (best >= Duration::from_millis(100) && tries < 200) {
         let began = Instant::now();
-        let mut client = world.client(tries % 3).await;
-        assert_eq!(client.rest().await, (Vec::new(), End::Reset));
+        world.expect_reset(tries % 3).await;
         best = best.min(began.elapsed());
         tries += 1;
     }
@@ -218,7 +217,7 @@ async fn connection_failures_of_real_traffic_eject_a_broker_and_its_slot_uses_th
     drop(dead);
 
     for _ in 0..2 {
-        assert_eq!(world.client(1).await.rest().await.1, End::Reset);
+        world.expect_reset(1).await;
     }
     let mut client = world.client(1).await;
     // The third broker has moved up in the list of listeners.

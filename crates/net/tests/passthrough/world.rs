@@ -148,9 +148,20 @@ impl World {
     }
 
     pub(crate) async fn client(&self, slot: usize) -> Peer {
+        self.connect(slot).await.expect("the proxy listens")
+    }
+
+    /// A new connection is reset without a byte. On a busy machine that happens before `connect` returns.
+    pub(crate) async fn expect_reset(&self, slot: usize) {
+        match self.connect(slot).await {
+            Ok(mut client) => assert_eq!(client.rest().await, (Vec::new(), End::Reset)),
+            Err(error) => assert_eq!(error.kind(), io::ErrorKind::ConnectionReset),
+        }
+    }
+
+    async fn connect(&self, slot: usize) -> io::Result<Peer> {
         let port = self.proxy[slot.min(self.proxy.len() - 1)];
-        let connected = timeout(DEADLINE, TcpStream::connect(port)).await.expect("in time");
-        Peer(connected.expect("the proxy listens"))
+        timeout(DEADLINE, TcpStream::connect(port)).await.expect("in time").map(Peer)
     }
 
     /// The connection that Pointsman opens to a broker.
