@@ -155,7 +155,7 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     steps
 }
 
-/// These orders of events always fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
+/// These orders of events often fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
 fn leave_open_faults_to_cases(setup: &Setup, steps: &mut [Step]) {
     let (mut has_migrated, last) = (false, steps.len().saturating_sub(1));
     for at in 0..steps.len() {
@@ -163,7 +163,7 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut [Step]) {
             Event::Migrate => has_migrated = true,
             // `former-chain-is-destroyed-twice`, `migration-back-to-a-replaced-cluster`, `commits-on-crossed-chains`
             Event::Lose { ending: ending @ Ending::Destroyed, .. }
-                if (has_migrated && at < last) || setup.clusters().count() == setup.chains.len() =>
+                if (has_migrated && at < last) || setup.shares_clusters() =>
             {
                 *ending = Ending::Killed;
             }

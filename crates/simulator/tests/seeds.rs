@@ -45,16 +45,24 @@ fn the_first_single_episodes_have_no_violation() {
 #[test]
 #[ignore = "needs minutes"]
 fn the_first_seeds_of_each_kind_have_no_violation() {
-    for (first, count) in [
-        (0, 40),
-        (700_000, 200),
-        (800_000, 20),
-        (900_000, 15),
-        (1_000_000, 100),
-        (2_000_000, 40),
-        (3_000_000, 12),
-    ] {
+    for (first, count) in
+        [(0, 40), (800_000, 20), (900_000, 15), (1_000_000, 100), (2_000_000, 40), (3_000_000, 12)]
+    {
         simulate(&format!("--seeds {first}..{}", first + count));
+    }
+}
+
+/// Most days with switch points return to a cluster, so they cannot avoid the fault of `switch-points-fail-over-and-back`.
+#[test]
+#[ignore = "needs minutes"]
+fn the_first_seeds_without_a_copy_have_only_the_open_fault() {
+    for seed in 700_000..700_200 {
+        let (has_passed, text) = run(&format!("--seed {seed}"));
+        let mut faults = text.lines().skip(1).take_while(|line| line.starts_with(' '));
+        assert!(
+            has_passed || (text.contains("switch_point") && faults.all(|line| line.contains(REREAD))),
+            "{text}"
+        );
     }
 }
 

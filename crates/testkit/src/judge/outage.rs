@@ -90,15 +90,13 @@ impl<'a> Outage<'a> {
 
     /// How many further offsets a record may have got by this time. A moved one has others on each siding.
     pub(super) fn new_offsets(&self, write: &Write, at: Duration) -> usize {
-        if at < self.time.start {
+        // The lost cluster may also have a record that it has not acknowledged.
+        if at < self.time.start || !(self.may_hold(write) || self.has_interrupted(write, at)) {
             0
-        } else if self.promise.allows(Effect::MovedAgain) && self.may_hold(write) {
+        } else if self.promise.allows(Effect::MovedAgain) {
             usize::MAX
         } else {
-            // The lost cluster may also have a record that it has not acknowledged.
-            let is_uncopied =
-                !self.is_copied(write) && (self.may_hold(write) || self.has_interrupted(write, at));
-            (self.promise.allows(Effect::UncopiedAgain) && is_uncopied).into()
+            (self.promise.allows(Effect::UncopiedAgain) && !self.is_copied(write)).into()
         }
     }
 
