@@ -11,7 +11,9 @@ use pointsman_core::{
     limits::ENDS_WAIT,
     log::{
         self,
-        settings::{CLEANUP_POLICY, Decision, Ledger, Observed, Refused, decide},
+        settings::{
+            CLEANUP_POLICY, Decision, Ledger, Observed, RETENTION_BYTES, RETENTION_MS, Refused, decide,
+        },
     },
 };
 use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
@@ -36,6 +38,12 @@ pub(super) struct Settings {
     pub(super) may_lose_records: bool,
     /// How long it keeps tombstones; `None`: it is not compacted.
     pub(super) tombstones: Option<Duration>,
+    /// A setting by which the standby deletes or compacts records that the active cluster keeps.
+    pub(super) unapplied: Option<&'static str>,
+    /// The age at which users want records deleted; `None`: never.
+    pub(super) retention: Option<Duration>,
+    /// Whether they want records deleted above a size.
+    pub(super) is_size_limited: bool,
 }
 
 pub(super) struct Topics {
@@ -149,9 +157,11 @@ impl Topics {
             let outcome = async {
                 let (before, active) = (ledger(&stored, topic)?, sources.take(topic)?);
                 let standby = (*reach == Reach::Both).then(|| targets.take(topic)).transpose()?;
-                let decision = self.decide(topic, before.as_ref(), &active, standby).await?;
+                let decision = self.decide(topic, before.as_ref(), &active, standby.clone()).await?;
                 self.carry_out(topic, before, &decision, pass).await?;
-                Ok(Settings::new(&active, &decision))
+                let unapplied =
+                    standby.and_then(|standby| decision.unapplied(&active, &standby, &decision.standby));
+                Ok(Settings::new(&active, &decision, unapplied))
             };
             let outcome = outcome.await;
             pass.outcomes.insert(topic.clone(), outcome);
@@ -205,12 +215,17 @@ impl Topics {
 }
 
 impl Settings {
-    fn new(active: &Observed, decision: &Decision) -> Self {
+    fn new(active: &Observed, decision: &Decision, unapplied: Option<&'static str>) -> Self {
         let value = |name| decision.active.outcome(active, name);
         let policies = [value(CLEANUP_POLICY), decision.ledger.wanted(CLEANUP_POLICY)];
         let is_table = policies.iter().flatten().any(|policy| policy.contains("compact"));
         let tombstones = value("delete.retention.ms").and_then(|ms| ms.parse().ok());
+        let expires = decision.ledger.wanted(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete"));
+        let limit = |name: &str| decision.ledger.wanted(name).filter(|_| expires)?.parse::<u64>().ok();
         Self {
+            unapplied,
+            retention: limit(RETENTION_MS).map(Duration::from_millis),
+            is_size_limited: limit(RETENTION_BYTES).is_some(),
             may_lose_records: value("unclean.leader.election.enable") == Some("true"),
             sets_timestamps: value("message.timestamp.type") == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")

@@ -4,8 +4,11 @@
 pub const CLEANUP_POLICY: &str = "cleanup.policy";
 /// The age at which segments are deleted.
 pub const RETENTION_MS: &str = "retention.ms";
-pub(super) const RETENTION_BYTES: &str = "retention.bytes";
+/// The size of a partition above which segments are deleted.
+pub const RETENTION_BYTES: &str = "retention.bytes";
 pub(super) const TOMBSTONES_MS: &str = "delete.retention.ms";
+/// The settings that delay compaction.
+pub(super) const COMPACTION_LAGS: [&str; 2] = [TOMBSTONES_MS, "min.compaction.lag.ms"];
 pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub(super) const SIZE_LIMITS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
 pub(super) const AHEAD_MS: &str = "message.timestamp.after.max.ms";

@@ -11,7 +11,7 @@ mod refused;
 mod tests;
 mod verdict;
 
-pub use catalog::{CLEANUP_POLICY, RETENTION_MS, is_vital};
+pub use catalog::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, is_vital};
 pub use ledger::{Ledger, Note};
 pub use observed::{Observed, Value};
 pub use refused::Refused;

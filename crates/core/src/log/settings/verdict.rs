@@ -1,7 +1,7 @@
 //! The rule that says what becomes of each setting on the active cluster and on a standby.
 
 use super::{
-    catalog::{self, CLEANUP_POLICY, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS},
+    catalog::{self, CLEANUP_POLICY, COMPACTION_LAGS, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS},
     ledger::{Entry, Ledger, Seen, Wanted, Writing},
     observed::{Observed, Value},
     refused::Refused,
@@ -92,6 +92,32 @@ fn judge(ledger: &mut Ledger, topic: &Observed, floor: impl Fn(&str) -> Option<S
         }
     }
     verdicts
+}
+
+impl Decision {
+    /// A setting by which the standby removes records that the active cluster keeps, once it has taken the verdicts in `written`.
+    pub fn unapplied(
+        &self,
+        active: &Observed,
+        standby: &Observed,
+        written: &Verdicts,
+    ) -> Option<&'static str> {
+        let kept = |name: &str| self.active.outcome(active, name);
+        let copied = |name: &str| written.outcome(standby, name);
+        let has = |policy: Option<&str>, part: &str| policy.is_some_and(|policy| policy.contains(part));
+        let is_short = |name: &str, needed: Option<&str>| {
+            copied(name).zip(needed).is_some_and(|(value, needed)| !catalog::is_at_least(value, needed))
+        };
+        let (policy, own) = (kept(CLEANUP_POLICY), copied(CLEANUP_POLICY));
+        if has(own, "compact") && !has(policy, "compact") {
+            return Some(CLEANUP_POLICY);
+        }
+        let retention = |name: &str| if has(policy, "delete") { kept(name) } else { Some("-1") };
+        let expires =
+            [RETENTION_MS, RETENTION_BYTES].into_iter().find(|name| is_short(name, retention(name)));
+        let compacts = COMPACTION_LAGS.into_iter().find(|name| is_short(name, kept(name)));
+        compacts.filter(|_| has(own, "compact")).or(expires.filter(|_| has(own, "delete")))
+    }
 }
 
 impl Verdicts {
