@@ -193,6 +193,8 @@ impl Cluster {
         }
         // Whether the port is free is told at once; it is opened when the broker has caught up.
         drop(bind(port).await?);
+        // A broker that registers again leads in a new epoch, also if no controller has seen it die.
+        self.shared.change(|world| world.reelect(|_, leader| leader == broker));
         self.change_broker(broker, |b| {
             b.up = true;
             b.view = Arc::default();
@@ -250,6 +252,29 @@ impl Cluster {
     /// A topic refuses records with `acks=all`, as if it had too few replicas in sync. `None` ends that.
     pub fn refuse_produces(&self, topic: Option<&str>) {
         self.shared.change(|world| world.refused_topic = topic.map(Into::into));
+    }
+
+    /// Requests that give a topic this setting, or change it, fail with `POLICY_VIOLATION`. `None` ends that.
+    pub fn refuse_setting(&self, name: Option<&str>) {
+        self.shared.change(|world| world.refused_setting = name.map(Into::into));
+    }
+
+    /// Every client has used up its fetch quota (KIP-219): a Fetch gets an empty response with this throttle time, and its connection is
+    /// muted for so long. [`Duration::ZERO`] ends that.
+    pub fn throttle_fetches(&self, time: Duration) {
+        self.shared.change(|world| world.fetch_throttle = time);
+    }
+
+    /// Every replica loses the batch that holds the offset `end`, and all later ones. While the brokers are down that is a lost file tail,
+    /// and otherwise an unclean election. Later batches have a higher leader epoch.
+    pub fn truncate(&self, topic: &str, partition: i32, end: i64) {
+        self.shared.change(|world| world.lose_tail(topic, partition, end));
+    }
+
+    /// Runs retention once on all topics by their settings, as if the clock said `now_ms`, also on brokers that are down. Each batch
+    /// counts as a segment. No broker runs retention by itself.
+    pub fn expire(&self, now_ms: i64) {
+        self.shared.change(|world| world.expire(now_ms));
     }
 
     /// Does something to answers to come.

@@ -117,6 +117,9 @@ impl Connection {
                 }
             };
             self.send(&mut writer, key, version, correlation, answer).await?;
+            if let Some(time) = client.muted.take() {
+                tokio::time::sleep(time).await;
+            }
         }
         Ok(())
     }

@@ -88,6 +88,10 @@ impl Sessions {
         Ok(Opened { id, wanted: session.wanted.clone(), incremental: true })
     }
 
+    pub(crate) fn close(&mut self, id: i32) {
+        self.by_id.remove(&id);
+    }
+
     /// Remembers what was told of a partition. One that had data goes to the end, so that all get their turn.
     pub(crate) fn reported(
         &mut self,

@@ -38,6 +38,8 @@ pub struct ClusterSpec {
     pub strict_first_sequence: bool,
     /// Brokers refuse timestamps that are too far ahead, and plain uncompressed records without a key in compacted topics.
     pub validates_records: bool,
+    /// False: the brokers offer only the APIs and versions of Kafka 2.7, none of which has topic ids (KIP-516).
+    pub has_topic_ids: bool,
 }
 
 impl ClusterSpec {
@@ -62,6 +64,7 @@ impl ClusterSpec {
             initial_rebalance_delay: Duration::ZERO,
             strict_first_sequence: false,
             validates_records: false,
+            has_topic_ids: true,
         }
     }
 

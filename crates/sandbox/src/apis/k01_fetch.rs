@@ -1,7 +1,7 @@
 //! Fetch: long poll over the partitions of a session, up to the high watermark or, for readers of committed records, up to
 //! the last stable offset.
 
-use super::{Answer, Call, array, current_leader, int_list, millis, node_endpoints};
+use super::{Answer, Call, Client, array, current_leader, int_list, millis, node_endpoints};
 use crate::{
     errors::{
         FENCED_LEADER_EPOCH, NONE, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID,
@@ -13,7 +13,10 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_wire::{Struct, Value};
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 use uuid::Uuid;
 
 /// From this version on a client that asks the wrong broker is told the right one.
@@ -38,7 +41,7 @@ struct Found {
     leader: Option<(Struct, Option<usize>)>,
 }
 
-pub(super) async fn handle(call: Call<'_>) -> Answer {
+pub(super) async fn handle(call: Call<'_>, client: &mut Client) -> Answer {
     let request = call.request;
     let (session, epoch) = (request.i32("SessionId"), session_epoch(&call));
     let opened = {
@@ -53,10 +56,28 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
     let deadline = Instant::now() + millis(request.int("MaxWaitMs"));
     let min_bytes = usize::try_from(request.int("MinBytes")).unwrap_or(0);
     if !opened.wanted.is_empty() && min_bytes > 0 {
-        let enough = |world: &mut World| has_enough(&call, world, &opened.wanted, min_bytes).then_some(());
+        let enough = |world: &mut World| {
+            (!world.fetch_throttle.is_zero() || has_enough(&call, world, &opened.wanted, min_bytes))
+                .then_some(())
+        };
         call.shared.wait(deadline, enough).await;
     }
-    Answer::Body(answer(&call, &opened))
+    client.muted = Some(call.shared.lock().fetch_throttle).filter(|time| !time.is_zero());
+    Answer::Body(match client.muted {
+        Some(time) => throttled(&call, &opened, time),
+        None => answer(&call, &opened),
+    })
+}
+
+/// A throttled Fetch continues its session, but begins none.
+fn throttled(call: &Call<'_>, opened: &Opened, time: Duration) -> Struct {
+    if !opened.incremental {
+        call.shared.lock().brokers[call.broker].sessions.close(opened.id);
+    }
+    Struct::new()
+        .with("ThrottleTimeMs", i32::try_from(time.as_millis()).unwrap_or(i32::MAX))
+        .with("SessionId", if opened.incremental { opened.id } else { 0 })
+        .with("Responses", array([]))
 }
 
 /// Before version 7 there are no sessions: each request stands for itself.

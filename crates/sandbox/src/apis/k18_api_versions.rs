@@ -1,10 +1,7 @@
 //! ApiVersions: what this broker can do, and how far it has read the metadata.
 
 use super::{Answer, Call, SERVED, array, versions};
-use crate::{
-    errors::{INVALID_REQUEST, UNSUPPORTED_VERSION},
-    world::Shared,
-};
+use crate::errors::{INVALID_REQUEST, UNSUPPORTED_VERSION};
 use bytes::BufMut;
 use pointsman_wire::{EncodeError, Struct, encode_response, frame::SIZE_LEN};
 use std::sync::OnceLock;
@@ -36,6 +33,9 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     if call.version >= NAMED && !(named("ClientSoftwareName") && named("ClientSoftwareVersion")) {
         return Answer::Body(Struct::new().with("ErrorCode", INVALID_REQUEST));
     }
+    if !call.shared.lock().spec.has_topic_ids {
+        return Answer::Body(Struct::new().with("ApiKeys", keys(&SERVED, false)));
+    }
     let offset = call.shared.lock().brokers[call.broker].view.offset;
     Answer::Body(
         Struct::new()
@@ -47,7 +47,7 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 
 pub(crate) fn complete(answer: &mut Struct) {
     if lacks_keys(answer) {
-        answer.set("ApiKeys", keys(&SERVED));
+        answer.set("ApiKeys", keys(&SERVED, true));
     }
 }
 
@@ -87,16 +87,17 @@ fn software(name: &str) -> bool {
 }
 
 /// The answer to a version that is not known: in version 0, with the versions of ApiVersions alone (KIP-511).
-pub(super) fn unsupported(_: &Shared) -> Answer {
-    let body = Struct::new().with("ErrorCode", UNSUPPORTED_VERSION).with("ApiKeys", keys(&[KEY]));
+pub(super) fn unsupported(has_topic_ids: bool) -> Answer {
+    let body =
+        Struct::new().with("ErrorCode", UNSUPPORTED_VERSION).with("ApiKeys", keys(&[KEY], has_topic_ids));
     Answer::OtherVersion(body, 0)
 }
 
-fn keys(served: &[i16]) -> pointsman_wire::Value {
+fn keys(served: &[i16], has_topic_ids: bool) -> pointsman_wire::Value {
     let mut served = served.to_vec();
     served.sort_unstable();
     let key = |key: i16| {
-        let (min, max) = versions(key)?;
+        let (min, max) = versions(key, has_topic_ids)?;
         // Produce is listed from 0 on for the sake of old clients, though below 3 it is not served.
         let min = if key == PRODUCE { 0 } else { min };
         Some(Struct::new().with("ApiKey", key).with("MinVersion", min).with("MaxVersion", max))

@@ -1,6 +1,6 @@
 //! CreateTopics.
 
-use super::{Answer, Call, array, int_list, k03_metadata::valid_name};
+use super::{Answer, Call, array, check_policy, int_list, k03_metadata::valid_name};
 use crate::{
     configs,
     errors::{
@@ -48,6 +48,7 @@ fn create(call: &Call<'_>, world: &mut World, asked: &Struct) -> Result<Topic, (
     for (key, value) in &configs {
         configs::check_topic(key, value).map_err(|error| (INVALID_CONFIG, error.to_string()))?;
     }
+    check_policy(world, &BTreeMap::new(), &configs)?;
     let topic = Topic { id: Uuid::new_v4(), partitions: partitions(world, asked)?, configs };
     if !call.request.bool("validateOnly") {
         world.add_topic(name, topic.clone());

@@ -1,7 +1,7 @@
 //! IncrementalAlterConfigs, and the older AlterConfigs (33), which replaces everything.
 
 use super::{
-    Answer, Call, array,
+    Answer, Call, array, check_policy,
     k32_describe_configs::{BROKER, TOPIC, broker_of},
 };
 use crate::{
@@ -58,6 +58,7 @@ fn alter(call: &Call<'_>, world: &mut World, resource: &Struct) -> Result<(), (i
             let topic = world.image.topics.get(name);
             let topic = topic.ok_or((UNKNOWN_TOPIC_OR_PARTITION, "The topic does not exist.".to_owned()))?;
             let after = changed(call, resource, &topic.configs, configs::check_topic)?;
+            check_policy(world, &topic.configs, &after)?;
             if !only_check {
                 world.edit(|image| {
                     if let Some(topic) = image.topics.get_mut(name) {

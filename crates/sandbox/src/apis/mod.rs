@@ -32,9 +32,13 @@ mod k66_list_transactions;
 mod k75_describe_topic_partitions;
 mod transactions;
 
-use crate::world::{Shared, World};
+use crate::{
+    errors::POLICY_VIOLATION,
+    world::{Shared, World},
+};
 use pointsman_wire::{Struct, Value, tables};
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -54,6 +58,12 @@ const OLDEST: [(i16, i16); 11] =
 /// The newest versions of Apache Kafka 4.3, which the sandbox follows, where newer ones are described.
 const NEWEST: [(i16, i16); 3] = [(18, 4), (28, 5), (42, 2)];
 
+/// The newest versions of Apache Kafka 2.7, by api key.
+const KAFKA_2_7: [i16; 48] = [
+    8, 12, 5, 9, 4, 3, 6, 3, 8, 7, 3, 7, 4, 4, 5, 5, 4, 1, 3, 6, 5, 2, 4, 3, 2, 2, 2, 0, 3, 2, 2, 2, 3, 1, 1,
+    2, 2, 3, 2, 2, 2, 2, 2, 2, 1, 0, 0, 0,
+];
+
 /// A client's connection.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -61,11 +71,13 @@ pub(crate) struct Client {
     pub(crate) peer: SocketAddr,
     pub(crate) login: Option<k36_sasl_authenticate::Login>,
     pub(crate) authenticated: bool,
+    /// After the present response, its next request waits for so long.
+    pub(crate) muted: Option<Duration>,
 }
 
 impl Client {
     pub(crate) fn new(peer: SocketAddr) -> Self {
-        Self { id: String::new(), peer, login: None, authenticated: false }
+        Self { id: String::new(), peer, login: None, authenticated: false, muted: None }
     }
 }
 
@@ -109,20 +121,25 @@ fn millis(value: i64) -> Duration {
 }
 
 /// The versions of an api that are offered.
-fn versions(key: i16) -> Option<(i16, i16)> {
+fn versions(key: i16, has_topic_ids: bool) -> Option<(i16, i16)> {
     let api = tables::api(key).filter(|_| SERVED.contains(&key))?;
     let newest = api.requests.first()?.versions;
     let max = api.unstable_from.map_or(newest.max, |unstable| newest.max.min(unstable - 1));
     let oldest = OLDEST.iter().find(|(of, _)| *of == key).map_or(newest.min, |(_, oldest)| *oldest);
+    if !has_topic_ids {
+        let newest = *KAFKA_2_7.get(usize::try_from(key).ok()?)?;
+        return (oldest <= newest).then_some((oldest, newest));
+    }
     Some((oldest, NEWEST.iter().find(|(of, _)| *of == key).map_or(max, |(_, newest)| *newest)))
 }
 
 /// Requests that are not decoded: unknown ones, and ApiVersions of a version that is not known.
 pub(crate) fn before_decoding(shared: &Shared, key: i16, version: i16) -> Option<Answer> {
-    let known = versions(key).filter(|(min, max)| (*min..=*max).contains(&version));
+    let has_topic_ids = shared.lock().spec.has_topic_ids;
+    let known = versions(key, has_topic_ids).filter(|(min, max)| (*min..=*max).contains(&version));
     match known {
         Some(_) if tables::request(key, version).is_some() => None,
-        _ if key == k18_api_versions::KEY => Some(k18_api_versions::unsupported(shared)),
+        _ if key == k18_api_versions::KEY => Some(k18_api_versions::unsupported(has_topic_ids)),
         _ => Some(Answer::Close),
     }
 }
@@ -135,7 +152,7 @@ pub(crate) async fn handle(call: Call<'_>, client: &mut Client) -> Answer {
     }
     match call.key {
         0 => Box::pin(k00_produce::handle(call)).await,
-        1 => Box::pin(k01_fetch::handle(call)).await,
+        1 => Box::pin(k01_fetch::handle(call, client)).await,
         2 => k02_list_offsets::handle(&call),
         3 => k03_metadata::handle(&call),
         8 | 9 | 11..=16 | 42 | 47 | 68 | 69 => Box::pin(groups::handle(call, client)).await,
@@ -165,6 +182,20 @@ pub(crate) async fn handle(call: Call<'_>, client: &mut Client) -> Answer {
         66 => k66_list_transactions::handle(&call),
         75 => k75_describe_topic_partitions::handle(&call),
         _ => Answer::Close,
+    }
+}
+
+/// Refuses a topic's settings if they set or change the one that the cluster's policy forbids.
+fn check_policy(
+    world: &World,
+    before: &BTreeMap<String, String>,
+    after: &BTreeMap<String, String>,
+) -> Result<(), (i16, String)> {
+    match &world.refused_setting {
+        Some(name) if before.get(name) != after.get(name) => {
+            Err((POLICY_VIOLATION, format!("The setting {name} cannot be changed.")))
+        }
+        _ => Ok(()),
     }
 }
 

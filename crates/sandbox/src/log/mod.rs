@@ -172,6 +172,26 @@ impl ReplicaLog {
         }
     }
 
+    /// Loses the batch that holds `offset`, and all later ones.
+    pub(crate) fn lose_tail(&mut self, offset: i64) {
+        if let Some(base) = self.batches.iter().find(|batch| batch.last >= offset).map(|batch| batch.base) {
+            self.truncate(base);
+        }
+    }
+
+    /// Deletes the oldest batches while they are older than `horizon`, or at least `limit` bytes are left without them.
+    pub(crate) fn expire(&mut self, horizon: i64, limit: usize) {
+        let (mut left, mut start) = (self.bytes, self.start);
+        for batch in &self.batches {
+            left -= batch.bytes.len();
+            if batch.last >= self.high_watermark || (batch.max_timestamp >= horizon && left < limit) {
+                break;
+            }
+            start = batch.last + 1;
+        }
+        self.delete_before(start);
+    }
+
     fn truncate(&mut self, end: i64) {
         if end >= self.end {
             return;

@@ -132,6 +132,25 @@ impl World {
         }
     }
 
+    /// Gives a new leader epoch to the partitions that `is_chosen` picks by their key and their leader.
+    pub(crate) fn reelect(&mut self, is_chosen: impl Fn(LogKey, usize) -> bool) {
+        let mut elected: Vec<(LogKey, usize, i32)> = Vec::new();
+        self.edit(|image| {
+            for topic in image.topics.values_mut() {
+                for (index, partition) in (0..).zip(&mut topic.partitions) {
+                    let key = (topic.id, index);
+                    if let Some(leader) = partition.leader.filter(|leader| is_chosen(key, *leader)) {
+                        partition.leader_epoch += 1;
+                        elected.push((key, leader, partition.leader_epoch));
+                    }
+                }
+            }
+        });
+        for (key, leader, epoch) in elected {
+            self.log(leader, key).lead(epoch);
+        }
+    }
+
     /// Makes the preferred replica leader where it is in sync and lives; answers whether there was something to do.
     pub(crate) fn elect_preferred(&mut self, topic: &str, index: usize) -> bool {
         let partition = self.image.topics.get(topic).and_then(|t| t.partitions.get(index));

@@ -67,6 +67,13 @@ impl Image {
         self.broker_configs.get(&None)?.get(*synonym)
     }
 
+    /// The value that applies to a topic: its own, the cluster's, or Kafka's default.
+    pub(crate) fn setting<'a>(&'a self, topic: &'a Topic, key: &str) -> Option<&'a str> {
+        let default =
+            crate::configs::TOPIC.iter().find(|(name, ..)| *name == key).map(|(_, value, _)| *value);
+        topic.configs.get(key).or(self.topic_default(key)).map(String::as_str).or(default)
+    }
+
     pub(crate) fn name_of(&self, id: Uuid) -> Option<&Arc<str>> {
         self.topics.iter().find(|(_, topic)| topic.id == id).map(|(name, _)| name)
     }

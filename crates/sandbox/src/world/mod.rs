@@ -4,6 +4,7 @@ mod controller;
 mod coordinators;
 mod image;
 mod replication;
+mod storage;
 mod transactions;
 
 pub(crate) use image::{COORDINATOR_PARTITIONS, Coordinated, Image, Partition, Topic, key_partition};
@@ -72,6 +73,10 @@ pub(crate) struct World {
     pub(crate) refuse_credentials: bool,
     /// The topic that takes no records.
     pub(crate) refused_topic: Option<String>,
+    /// The setting that no request may give a topic.
+    pub(crate) refused_setting: Option<String>,
+    /// The throttle time of each Fetch; zero: no quota is used up.
+    pub(crate) fetch_throttle: Duration,
     pub(crate) injected: Vec<Injected>,
     /// The controllers cannot agree, whoever lives.
     pub(crate) quorum_lost: bool,
@@ -124,6 +129,8 @@ impl Shared {
             next_producer_id: 0,
             refuse_credentials: false,
             refused_topic: None,
+            refused_setting: None,
+            fetch_throttle: Duration::ZERO,
             injected: Vec::new(),
             quorum_lost: false,
             controller_epoch: 0,
