@@ -212,7 +212,7 @@ impl Follower {
         let has_clients =
             found.members.iter().any(|of| members.has_joined(&side.cluster.name, group, &of.id));
         if link.now() >= since + if has_clients { BLOCKED_BY_CLIENTS } else { BLOCKED } {
-            if may_be_direct {
+            if may_be_direct && Rule::DirectReader.holds() {
                 tracing::warn!(
                     cluster = &*side.cluster.name,
                     ?group,

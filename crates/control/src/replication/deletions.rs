@@ -5,7 +5,10 @@ use super::{
     link::{Fault, Link, Request},
 };
 use crate::kafka::Log;
-use pointsman_core::{Now, log::Deletion};
+use pointsman_core::{
+    Now,
+    log::{Deletion, Rule},
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -61,6 +64,9 @@ pub(super) async fn run(link: Arc<Link>) {
 
 impl Deleter {
     async fn follow(&mut self, topic: &Arc<str>, deletion: Deletion, since: Now) -> Result<(), Fault> {
+        if !Rule::Deletion.holds() {
+            return Ok(());
+        }
         let (link, view) = (self.link.clone(), self.link.view());
         let logs = (0..)
             .zip(view.logs.of(topic).unwrap_or_default())
@@ -128,6 +134,7 @@ impl Deleter {
             let read =
                 log.own_spans().find(|span| span.cluster == link.target.id && span.number(span.end) > first);
             let before = places.offset(first).min(read.map_or(target.end, |span| span.offset(first)));
+            let before = if Rule::Undeleted.holds() { before } else { target.end };
             if before > target.start && (source.start > 0 || log.is_scattered()) {
                 let (side, mut admin) = self.target.admin(link.target.leader(key)?).await?;
                 let _writing = link.begin_write().await;

@@ -75,13 +75,19 @@ pub enum Rule {
     ScatteredTable,
     /// The places of a standby stay as long as it has a span.
     ScatteredPlaces,
+    /// The copier does not remove a consumer that reads a standby directly.
+    DirectReader,
+    /// What clients delete through Pointsman is deleted on standbys.
+    Deletion,
+    /// A standby keeps the records that clients have not deleted.
+    Undeleted,
 }
 
 static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 35] = [
+    pub const ALL: [(&str, Self); 38] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -117,6 +123,9 @@ impl Rule {
         ("scattered-readers", Self::ScatteredReaders),
         ("scattered-table", Self::ScatteredTable),
         ("scattered-places", Self::ScatteredPlaces),
+        ("direct-reader", Self::DirectReader),
+        ("deletion", Self::Deletion),
+        ("undeleted", Self::Undeleted),
     ];
 
     /// Whether it applies. Without debug assertions it always does.
