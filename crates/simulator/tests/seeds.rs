@@ -162,6 +162,9 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::ScatteredReaders => (Case("scattered-and-standby-fails"), LOST),
         Rule::ScatteredTable => (Case("scattered-twice"), WRONG_VALUE),
         Rule::ScatteredPlaces => (Case("scattered-and-excluded"), DUPLICATE),
+        Rule::DirectReader => (Case("group-reads-a-standby"), LOST),
+        Rule::Deletion => (Case("records-are-deleted"), "deleted records consumed"),
+        Rule::Undeleted => (Case("records-are-deleted"), LOST),
     }
 }
 
