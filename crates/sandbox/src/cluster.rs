@@ -14,6 +14,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::{Ipv4Addr, SocketAddr},
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
@@ -355,10 +356,23 @@ impl Cluster {
             let id = world.image.topics.get(topic).map(|topic| topic.id);
             for ((of, _), log) in world.brokers.iter_mut().flat_map(|broker| &mut broker.logs) {
                 if Some(*of) == id {
-                    log.compact(horizon);
+                    log.compact(horizon, i64::MAX);
                 }
             }
         });
+    }
+
+    /// Runs the log cleaner once on all topics by their settings, as if the clock said `now_ms`.
+    pub fn clean(&self, now_ms: i64) {
+        self.shared.change(|world| world.clean(now_ms));
+    }
+
+    /// The offsets of a partition's longest replica, also on a broker that is down.
+    pub fn offsets(&self, topic: &str, partition: i32) -> Option<Range<i64>> {
+        let world = self.shared.lock();
+        let key = (world.image.topics.get(topic)?.id, partition);
+        let logs = world.brokers.iter().filter_map(|broker| broker.logs.get(&key));
+        logs.map(|log| log.start()..log.end()).max_by_key(|offsets| offsets.end)
     }
 
     /// The batches of each replica of a topic, also on brokers that are down.

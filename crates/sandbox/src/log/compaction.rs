@@ -21,8 +21,11 @@ struct Record {
 
 impl ReplicaLog {
     /// Removes the records that a later one with the same key replaces, and the tombstones of batches before this timestamp.
-    pub(crate) fn compact(&mut self, horizon: i64) {
-        let active = self.batches.pop_back();
+    ///
+    /// It ends at the first batch with a timestamp above `newest`.
+    pub(crate) fn compact(&mut self, horizon: i64, newest: i64) {
+        let young = self.batches.iter().position(|batch| batch.max_timestamp > newest);
+        let active = self.batches.split_off(young.unwrap_or(self.batches.len().saturating_sub(1)));
         let all = self.batches.iter().filter_map(records).flatten();
         let latest: HashMap<Bytes, i64> =
             all.filter_map(|record| Some((record.key?, record.offset))).collect();

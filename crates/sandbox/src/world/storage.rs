@@ -1,26 +1,28 @@
-//! How logs lose records without a request: retention, and the loss of a tail.
+//! How logs lose records without a request: retention, compaction, and the loss of a tail.
 
-use super::World;
+use super::{Image, Topic, World};
+use crate::log::ReplicaLog;
 use std::sync::Arc;
 
 impl World {
     /// One run of retention on every replica. Each batch counts as a segment.
     pub(crate) fn expire(&mut self, now_ms: i64) {
         let image = Arc::clone(&self.image);
-        for topic in image.topics.values() {
-            let policy = image.setting(topic, "cleanup.policy").unwrap_or_default();
-            if !policy.split(',').any(|part| part.trim() == "delete") {
-                continue;
-            }
-            let limit =
-                |key: &str| image.setting(topic, key)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
-            let horizon = limit("retention.ms").map_or(i64::MIN, |age| now_ms.saturating_sub(age));
-            let bytes = limit("retention.bytes").and_then(|bytes| usize::try_from(bytes).ok());
-            for ((id, _), log) in self.brokers.iter_mut().flat_map(|broker| &mut broker.logs) {
-                if *id == topic.id {
-                    log.expire(horizon, bytes.unwrap_or(usize::MAX));
-                }
-            }
+        for topic in with_policy(&image, "delete") {
+            let horizon =
+                limit(&image, topic, "retention.ms").map_or(i64::MIN, |age| now_ms.saturating_sub(age));
+            let bytes = limit(&image, topic, "retention.bytes").and_then(|bytes| usize::try_from(bytes).ok());
+            self.logs_of(topic).for_each(|log| log.expire(horizon, bytes.unwrap_or(usize::MAX)));
+        }
+    }
+
+    /// One run of the log cleaner on every replica.
+    pub(crate) fn clean(&mut self, now_ms: i64) {
+        let image = Arc::clone(&self.image);
+        for topic in with_policy(&image, "compact") {
+            let [horizon, newest] = ["delete.retention.ms", "min.compaction.lag.ms"]
+                .map(|key| now_ms.saturating_sub(limit(&image, topic, key).unwrap_or(0)));
+            self.logs_of(topic).for_each(|log| log.compact(horizon, newest));
         }
     }
 
@@ -32,4 +34,21 @@ impl World {
         }
         self.reelect(|partition, _| partition == key);
     }
+
+    fn logs_of(&mut self, topic: &Topic) -> impl Iterator<Item = &mut ReplicaLog> {
+        let logs = self.brokers.iter_mut().flat_map(|broker| &mut broker.logs);
+        logs.filter(move |((id, _), _)| *id == topic.id).map(|(_, log)| log)
+    }
+}
+
+fn with_policy<'a>(image: &'a Image, policy: &'a str) -> impl Iterator<Item = &'a Topic> {
+    image
+        .topics
+        .values()
+        .filter(move |topic| image.setting(topic, "cleanup.policy").is_some_and(|list| list.contains(policy)))
+}
+
+/// `None`: unlimited.
+fn limit(image: &Image, topic: &Topic, key: &str) -> Option<i64> {
+    image.setting(topic, key)?.parse().ok().filter(|limit| *limit >= 0)
 }
