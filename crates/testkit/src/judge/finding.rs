@@ -51,6 +51,12 @@ pub enum Kind {
     Silence,
     /// The standby lacked a record for which the copier has had the time.
     Uncopied,
+    /// A record has left the last cluster that had it, before its owner gave it up.
+    Vanished,
+    /// A cluster lacked a record while the verdict was green, and Pointsman has had the time to notice.
+    FalseGreen,
+    /// A reader got an offset that was deleted through Pointsman before it started.
+    DeletedRead,
     /// A reader lacks a record that was not copied when its cluster was lost for good.
     Lost,
     /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`], unless the newer one follows again.
@@ -96,6 +102,9 @@ impl Kind {
             Self::UnexpectedError => (Class::Fault, "application errors without a cause"),
             Self::Silence => (Class::Fault, "pauses above the bound"),
             Self::Uncopied => (Class::Fault, "records that the copier has left behind"),
+            Self::Vanished => (Class::Fault, "records gone before their retention"),
+            Self::FalseGreen => (Class::Fault, "records missing under a green verdict"),
+            Self::DeletedRead => (Class::Fault, "deleted records consumed"),
             Self::Lost => (Class::NeedsCopy, "uncopied records lost with their cluster"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),
             Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),

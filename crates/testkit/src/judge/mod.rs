@@ -1,8 +1,9 @@
 //! The judge of a day: it compares what applications wrote with what applications read.
 //!
-//! It is pure, and takes nothing from Pointsman. So the same rules apply to real clients, to simulated ones, and to a cluster without a proxy.
+//! It is pure, and believes nothing that Pointsman says. So the same rules apply to real clients, to simulated ones, and to a cluster without a proxy.
 //! Only an event excuses a finding, and only as far as its row of the [`promises`] says. Times count from any origin that all clients share.
 
+mod custody;
 mod finding;
 mod outage;
 pub mod promises;
@@ -12,6 +13,7 @@ mod tests;
 mod windows;
 mod writer;
 
+pub use custody::{Claim, Custody, Holding};
 pub use finding::{Class, Finding, Kind};
 
 use std::collections::{BTreeMap, HashSet};
@@ -49,6 +51,8 @@ pub struct Topic {
     pub incidents: Vec<Incident>,
     /// With replication: what the brokers held, at least at each loss. In the order of time.
     pub copies: Vec<Copied>,
+    /// What became of its records on the brokers.
+    pub custody: Custody,
 }
 
 /// An event of the day.
@@ -89,6 +93,8 @@ pub struct Writer {
     pub name: String,
     /// Without idempotence Kafka itself does not keep the order of retried records.
     pub is_idempotent: bool,
+    /// Whether it bypasses Pointsman.
+    pub is_direct: bool,
     /// Its records, in the order in which it sent them.
     pub writes: Vec<Write>,
     /// It counts as dead without an acknowledgement at this time or later.

@@ -1,6 +1,7 @@
 //! The rules for one reader.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use super::outage::Place;
@@ -38,8 +39,12 @@ pub(super) fn judge<'a>(evidence: &'a Evidence<'a>, reader: &'a Reader, all: &mu
     let (first, seen, offsets, newest, last) = Default::default();
     let mut replay = Replay { evidence, reader, first, seen, offsets, newest, last, verdict };
     for read in &reader.reads {
+        if evidence.topic.custody.is_deleted(reader, read) {
+            replay.verdict.add(Kind::DeletedRead, || describe(read));
+        }
         let other = *all.ids.entry((read.partition, read.epoch, read.offset)).or_insert(&read.id);
-        if other != read.id {
+        let is_truncated = |id: &str| evidence.truncations(id, Effect::OffsetsAgain).next().is_some();
+        if other != read.id && !is_truncated(other) && !is_truncated(&read.id) {
             replay.verdict.add(Kind::OffsetReused, || format!("{}, and {other}", describe(read)));
         }
         match evidence.written.get(&*read.id) {
@@ -82,7 +87,7 @@ impl<'a> Replay<'a> {
             return self.verdict.add(Kind::AbortedRead, || describe(read));
         }
         if !self.seen.contains_key(&*read.id) {
-            self.check_wait(read, write);
+            self.check_wait(read, writer, write);
         }
         self.first.entry(place.stream).or_insert(index);
         self.last.insert(&write.key, index);
@@ -97,24 +102,49 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn check_wait(&mut self, read: &Read, write: &Write) {
+    fn check_wait(&mut self, read: &Read, writer: &Writer, write: &Write) {
         let Evidence { outages, day, .. } = self.evidence;
         let Some(acknowledged) = write.acknowledged().filter(|_| !self.may_be_stranded(write)) else {
             return;
         };
-        let holding =
-            outages.iter().filter(|outage| outage.time.start <= read.at && outage.may_withhold(write));
-        let returned = holding.map(|outage| self.evidence.rejoined(outage.time.end)).max();
-        let wait = acknowledged.max(self.reader.started).max(returned.unwrap_or_default())..read.at;
-        let session = self.reader.group.map_or(Duration::ZERO, |group| group.session_timeout);
-        if returned.is_none()
+        let wait = acknowledged.max(self.readable_from(writer, write, read.at))..read.at;
+        if self.returned(write, read.at).is_none()
             && !self.reader.starts_at_end
             && outages.iter().any(|outage| outage.withheld(self.reader, write, read.at, day.delay))
         {
             self.verdict.add(Kind::Withheld, || describe(read));
-        } else if write.partition < self.reader.partitions && self.evidence.is_too_long(&wait, session) {
+        } else if write.partition < self.reader.partitions && self.is_too_long(&wait) {
             self.verdict.add(Kind::Silence, || format!("{}, due since {:.1?}", describe(read), wait.start));
         }
+    }
+
+    /// The end of the outages up to this time that may withhold a record.
+    fn returned(&self, write: &Write, at: Duration) -> Option<Duration> {
+        let holding = self
+            .evidence
+            .outages
+            .iter()
+            .filter(|outage| outage.time.start <= at && outage.may_withhold(write));
+        holding.map(|outage| self.evidence.rejoined(outage.time.end)).max()
+    }
+
+    /// From when on the reader runs, and no event up to this time keeps a record from it.
+    fn readable_from(&self, writer: &Writer, write: &Write, at: Duration) -> Duration {
+        let held = self.returned(write, at).max(self.evidence.held_until(writer, write, at));
+        self.reader.started.max(held.unwrap_or_default())
+    }
+
+    fn is_too_long(&self, wait: &Range<Duration>) -> bool {
+        self.evidence
+            .is_too_long(wait, self.reader.group.map_or(Duration::ZERO, |group| group.session_timeout))
+    }
+
+    /// Whether a record was given up before the reader had to have it.
+    fn has_expired(&self, writer: &Writer, write: &Write) -> bool {
+        self.evidence.topic.custody.ended(write).is_some_and(|end| {
+            let due = write.flight(end).end.max(self.reader.rewound.unwrap_or_default());
+            !self.is_too_long(&(due.max(self.readable_from(writer, write, end))..end))
+        })
     }
 
     /// A drain waits neither for a group that has not started, nor for one that has not learnt of a new partition.
@@ -157,7 +187,9 @@ impl<'a> Replay<'a> {
                     || (is_tail && outage.explains_own_skip(self.reader, write, place))
             }
         });
-        if is_late || self.may_be_stranded(write) {
+        let is_truncated =
+            !topic.is_table && self.evidence.truncations(&write.id, Effect::TruncatedLate).next().is_some();
+        if is_late || is_truncated || self.may_be_stranded(write) {
             Kind::Late
         } else if !writer.is_idempotent && self.evidence.allows(Effect::Retried, &write.flight(read.at)) {
             Kind::RetryOutOfOrder
@@ -199,6 +231,9 @@ impl<'a> Replay<'a> {
         let is_needed =
             |write: &&Write| write.partition < self.reader.partitions && write.acknowledged() >= since;
         for write in unread.into_iter().filter(is_needed) {
+            if self.has_expired(writer, write) {
+                continue;
+            }
             let is_part = write.transaction.is_some_and(|number| begun.contains(&number));
             let is_lost = self.evidence.outages.iter().any(|outage| {
                 outage.has_destroyed(write) && (!is_part || outage.promise.allows(Effect::HalfTransaction))
@@ -222,7 +257,10 @@ impl<'a> Replay<'a> {
             let last = self.last.get(&*write.key).copied();
             let value = last.map(|last| &writer.writes[last]).filter(|held| !held.is_tombstone);
             // A later record with an unknown outcome is right too.
-            if last >= Some(index) || (write.is_tombstone && value.is_none()) {
+            if last >= Some(index)
+                || (write.is_tombstone && value.is_none())
+                || self.has_expired(writer, write)
+            {
                 continue;
             }
             if self.evidence.is_destroyed(write) {

@@ -1,5 +1,7 @@
 //! Each kind of finding, and the limits of each excuse.
 
+mod custody;
+
 use super::Kind::*;
 use super::*;
 

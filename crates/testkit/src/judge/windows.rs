@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::promises::{COPIED_WITHIN, Effect, Event, Promise};
+use super::promises::{COPIED_WITHIN, Effect, Event, Mode, Promise};
 use super::{Evidence, Incident, Read, Reader, Write, Writer};
 
 impl Incident {
@@ -35,6 +35,9 @@ impl Incident {
         let part = |effect| match effect {
             Effect::Lasts => self.length(),
             Effect::Pause(seconds) => Duration::from_secs(seconds),
+            Effect::SynchronousPause(seconds) if self.mode == Mode::Synchronous => {
+                Duration::from_secs(seconds)
+            }
             Effect::Session => session,
             _ => Duration::ZERO,
         };
@@ -68,7 +71,32 @@ impl Evidence<'_> {
         if is_retried || (self.topic.is_table && self.allows(Effect::ValuesAgain, &(write.sent..at))) {
             return usize::MAX;
         }
-        self.outages.iter().map(|outage| outage.new_offsets(write, at)).fold(resends, usize::saturating_add)
+        let truncations = self.truncations(&write.id, Effect::TruncatedAgain).count();
+        self.outages
+            .iter()
+            .map(|outage| outage.new_offsets(write, at))
+            .fold(resends + truncations, usize::saturating_add)
+    }
+
+    /// The events with an effect that have taken a record from the active cluster.
+    pub(super) fn truncations(&self, id: &str, effect: Effect) -> impl Iterator<Item = &Incident> {
+        self.topic.custody.truncations(id).iter().filter_map(move |at| {
+            self.topic
+                .incidents
+                .iter()
+                .find(|incident| incident.time.contains(at) && incident.promise().allows(effect))
+        })
+    }
+
+    /// Until when the changes on the clusters up to this time may keep a record from readers.
+    pub(super) fn held_until(&self, writer: &Writer, write: &Write, at: Duration) -> Option<Duration> {
+        let holding = self.topic.incidents.iter().filter(|incident| {
+            let is_own = writer.is_direct && incident.time.contains(&write.sent);
+            incident.promise().allows(Effect::ReadersWait)
+                || (is_own && incident.promise().allows(Effect::DirectLate))
+        });
+        let all = holding.chain(self.truncations(&write.id, Effect::TruncatedLate));
+        all.filter(|incident| incident.time.start <= at).map(|incident| incident.time.end).max()
     }
 
     /// Whether a group may get an offset `again`.

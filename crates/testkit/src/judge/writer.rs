@@ -28,6 +28,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, writer: &Writer) -> Verdict {
                 .add(Kind::Uncopied, || format!("{} of {:.1?}, at {:.1?}", write.id, write.sent, copied.at));
         }
     }
+    super::custody::judge(evidence, writer, &mut verdict);
     verdict
 }
 
@@ -48,23 +49,28 @@ fn overdue<'a>(evidence: &Evidence<'_>, writer: &'a Writer, copied: &Copied) -> 
         .filter(|at| *at <= copied.at)
         .max()
         .map(|at| evidence.rejoined(at));
+    let damages = topic.incidents.iter().filter(|incident| incident.promise().allows(Effect::CopiedAgain));
+    let damaged =
+        damages.filter(|incident| incident.time.start < copied.at).map(|incident| incident.time.end).max();
     let mut keys = HashSet::new();
     let sent =
         writer.writes.iter().rev().filter(|write| write.sent <= copied.at || copied.ids.contains(&write.id));
     // Compaction may have removed the others.
     let kept = sent.filter(|write| !topic.is_table || (keys.insert(&write.key) && !write.is_tombstone));
     let had_time = |at: Duration| {
-        evidence.calm(&(at.max(returned.unwrap_or_default())..copied.at)) > COPIED_WITHIN + day.delay
+        evidence.calm(&(at.max(returned.max(damaged).unwrap_or_default())..copied.at))
+            > COPIED_WITHIN + day.delay
     };
     let was_destroyed = |write| {
         evidence.outages.iter().any(|outage| outage.time.start < copied.at && outage.has_destroyed(write))
     };
-    // Only a destroyed cluster takes copies with it.
+    // Only a destroyed or damaged cluster takes copies with it.
     let losses = topic.incidents.iter().filter(|incident| incident.loss.is_some_and(|loss| loss.is_final));
     let destroyed = losses.map(|incident| incident.time.start).filter(|at| *at < copied.at).max();
-    let before = topic.copies.iter().rfind(|before| before.at < copied.at && Some(before.at) > destroyed);
+    let before =
+        topic.copies.iter().rfind(|before| before.at < copied.at && Some(before.at) > destroyed.max(damaged));
     let was_copied = |write: &Write| before.is_some_and(|before| before.ids.contains(&write.id));
-    kept.filter(|write| !copied.ids.contains(&write.id))
+    kept.filter(|write| !copied.ids.contains(&write.id) && topic.custody.is_owed(write, copied.at))
         .filter(|write| {
             write.acknowledged().is_some_and(|at| was_copied(write) || had_time(at)) && !was_destroyed(write)
         })

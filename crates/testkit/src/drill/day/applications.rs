@@ -230,6 +230,7 @@ impl<'a> Applications<'a> {
                             client.library,
                             ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython
                         ),
+                    is_direct: false,
                     writes: records::writes(&client.spec, self.topics[client.topic].1, &events, clock),
                     alive_at: client.closed.unwrap_or_default(),
                     errors,

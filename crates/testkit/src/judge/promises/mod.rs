@@ -9,6 +9,12 @@ use std::time::Duration;
 /// The standby has a record or a commit after so much time without an event.
 pub const COPIED_WITHIN: Duration = Duration::from_secs(2);
 
+/// After so much time the verdict on a copy shows what has happened to the records on a cluster.
+pub const NOTICED_WITHIN: Duration = Duration::from_secs(4);
+
+/// Pointsman compares the settings of a topic so often.
+pub const SETTINGS_WITHIN: Duration = Duration::from_secs(10);
+
 /// How a chain keeps the records of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -61,6 +67,20 @@ pub enum Event {
     Standby,
     /// The active cluster is lost, and no other may take over.
     Unavailable,
+    /// The owner changes the retention of a topic, or the default of all clusters. A standby may refuse that.
+    Retention,
+    /// Records or topics are deleted through Pointsman, or records on the active cluster.
+    Deletion,
+    /// A running standby loses records: by a request, by its own settings, or in an unclean election.
+    StandbyDamage,
+    /// A cluster returns without the ends of its logs.
+    LostTail,
+    /// The active cluster elects a leader that lacks the end of the log.
+    UncleanElection,
+    /// A producer bypasses Pointsman.
+    DirectWrite,
+    /// A cluster throttles all Fetch requests.
+    Quota,
 }
 
 /// An effect that an event may have. Each has its bound in the judge, and its words in the manual.
@@ -74,6 +94,18 @@ pub enum Effect {
     ValuesPassed,
     /// Readers get the records of a former cluster only when it serves again.
     Stranded,
+    /// Records that one cluster without Pointsman loses too. The [`Custody`](super::Custody) names them.
+    Released(&'static str),
+    /// The standby can lack records that it has had, until they are copied again.
+    CopiedAgain,
+    /// A truncated record gets a second offset.
+    TruncatedAgain,
+    /// Another record gets the offset of a truncated one.
+    OffsetsAgain,
+    /// Truncated records come after newer ones.
+    TruncatedLate,
+    /// Records that were written to a standby come when their producer has paused.
+    DirectLate,
     /// A record in flight is written twice.
     Resent,
     /// The same, only without idempotence.
@@ -114,6 +146,10 @@ pub enum Effect {
     Lasts,
     /// Clients pause for so many seconds.
     Pause(u64),
+    /// The same, only with synchronous replication.
+    SynchronousPause(u64),
+    /// Readers pause for as long as the event lasts.
+    ReadersWait,
     /// Groups pause for their session timeout.
     Session,
     /// The copy and the late records of a topic wait for the timeout of its transactions.

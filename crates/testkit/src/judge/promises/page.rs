@@ -4,7 +4,8 @@ use super::{COPIED_WITHIN, Effect, Event, Mode, Promise, table::ROWS};
 use std::{env, fs};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/guarantees.md");
-const HEADINGS: [&str; 3] = ["## Planned switch", "## Failover", "## Other events"];
+const HEADINGS: [&str; 4] =
+    ["## Planned switch", "## Failover", "## Other events", "## Changes on the clusters"];
 
 #[test]
 fn the_page_guarantees_has_the_table_of_promises() {
@@ -31,7 +32,7 @@ fn each_mode_has_a_row_for_each_event_and_each_row_counts() {
 }
 
 fn table(heading: &str) -> String {
-    let first = if heading == HEADINGS[2] { "event" } else { "mode" };
+    let first = if HEADINGS[2..].contains(&heading) { "event" } else { "mode" };
     let head = format!("| {first} | lost or skipped | repeated | reordered | errors | longest pause |\n");
     let rows = ROWS.iter().filter(|row| row.heading() == heading).map(Promise::line);
     head + &"| --- ".repeat(6) + "|\n" + &String::from_iter(rows)
@@ -42,6 +43,13 @@ impl Promise {
         match self.event {
             Event::Switch => HEADINGS[0],
             Event::Failover => HEADINGS[1],
+            Event::Retention
+            | Event::Deletion
+            | Event::StandbyDamage
+            | Event::LostTail
+            | Event::UncleanElection
+            | Event::DirectWrite
+            | Event::Quota => HEADINGS[3],
             _ => HEADINGS[2],
         }
     }
@@ -96,6 +104,13 @@ impl Event {
             Self::Stall => "a process stalls briefly",
             Self::Standby => "a standby fails",
             Self::Unavailable => "no cluster can serve",
+            Self::Retention => "you change a retention, or its default on all clusters",
+            Self::Deletion => "you delete records or a topic",
+            Self::StandbyDamage => "a standby loses records by a request, its settings or an election",
+            Self::LostTail => "a cluster returns without the tail of a log",
+            Self::UncleanElection => "the active cluster has an unclean leader election",
+            Self::DirectWrite => "a producer bypasses Pointsman",
+            Self::Quota => "a fetch quota is used up",
         }
     }
 }
@@ -138,7 +153,14 @@ impl Effect {
             Self::Pause(seconds) => return format!("{seconds} s"),
             Self::Session => "`session.timeout.ms` for groups",
             Self::History => "the outage for readers of its records",
-            Self::Other(words) => words,
+            Self::CopiedAgain => "second copies, until they are made again",
+            Self::TruncatedAgain => "truncated records that were read",
+            Self::OffsetsAgain => "their offsets, with other records",
+            Self::TruncatedLate => "truncated records come late",
+            Self::DirectLate => "its records on a standby come when it pauses",
+            Self::SynchronousPause(seconds) => return format!("{seconds} s with `synchronous`"),
+            Self::ReadersWait => "its length for consumers",
+            Self::Released(words) | Self::Other(words) => words,
         }
         .to_owned()
     }

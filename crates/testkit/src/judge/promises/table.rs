@@ -35,6 +35,9 @@ const FAILOVER: Promise = Promise {
     ..NOTHING
 };
 
+/// A synchronous standby that cannot follow leaves after its `timeout`.
+const OUT_OF_SYNC: Effect = SynchronousPause(5);
+
 /// The first row that fits counts.
 pub(super) const ROWS: &[Promise] = &[
     Promise { modes: &[Synchronous, Asynchronous, FirstCopy, OneLog], ..SWITCH },
@@ -146,6 +149,30 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Connections, ..RECONNECT },
     Promise { event: Event::Stall, paused: &[Lasts], ..NOTHING },
     Promise { event: Event::Unavailable, errors: FAILOVER.errors, ..RECONNECT },
+    Promise {
+        event: Event::Retention,
+        lost: &[Released("what expires"), CopiedAgain],
+        paused: &[OUT_OF_SYNC],
+        ..NOTHING
+    },
+    Promise { event: Event::Deletion, lost: &[Released("what was deleted")], ..NOTHING },
+    Promise { event: Event::StandbyDamage, lost: &[CopiedAgain], paused: &[OUT_OF_SYNC], ..NOTHING },
+    Promise { event: Event::LostTail, lost: &[Released("its uncopied records"), CopiedAgain], ..NOTHING },
+    Promise {
+        event: Event::UncleanElection,
+        lost: &[Released("truncated records without a copy"), CopiedAgain],
+        repeated: &[TruncatedAgain, OffsetsAgain],
+        reordered: &[TruncatedLate],
+        paused: &[Pause(2), OUT_OF_SYNC],
+        ..NOTHING
+    },
+    Promise {
+        event: Event::DirectWrite,
+        reordered: &[DirectLate],
+        paused: &[Pause(2), OUT_OF_SYNC],
+        ..NOTHING
+    },
+    Promise { event: Event::Quota, paused: &[ReadersWait, OUT_OF_SYNC], ..NOTHING },
 ];
 
 const PASSTHROUGH: Promise = Promise {
