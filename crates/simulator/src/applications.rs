@@ -1,5 +1,6 @@
 //! The producers and consumers of a day. They note what they write and read for the judge.
 
+mod direct;
 mod transactions;
 
 pub(crate) use transactions::error_code;
@@ -68,11 +69,11 @@ pub(crate) struct Topic {
     pub(crate) partitions: u16,
     pub(crate) is_table: bool,
     /// Its place in the day.
-    index: usize,
+    pub(crate) index: usize,
 }
 
 #[derive(Clone)]
-struct SharedDay(Arc<Mutex<Day>>);
+pub(crate) struct SharedDay(Arc<Mutex<Day>>);
 
 /// The place of a writer or a reader in the day.
 #[derive(Clone)]
@@ -101,6 +102,10 @@ impl Applications {
 
     pub(crate) fn day(&self) -> MutexGuard<'_, Day> {
         self.day.lock()
+    }
+
+    pub(crate) fn shared_day(&self) -> SharedDay {
+        self.day.clone()
     }
 
     pub(crate) fn names(&self) -> &[String] {
@@ -156,8 +161,7 @@ impl Applications {
     pub(crate) fn start_reader(&self, machine: &mut Machine, topic: &Topic, members: usize) {
         let readers = &mut self.day().topics[topic.index].readers;
         let notes = Notes { day: self.day.clone(), topic: topic.index, client: readers.len() };
-        let name =
-            format!("{}.{}-{}", topic.name, if members == 0 { "assign" } else { "group" }, notes.client);
+        let name = topic.reader(if members == 0 { "assign" } else { "group" }, notes.client);
         let (started, partitions, strands) =
             (sys::now(), topic.partitions.into(), self.setup.strands_records());
         let starts_at_end = strands && notes.client > 0;
@@ -229,6 +233,7 @@ impl Applications {
         day.topics
             .iter_mut()
             .flat_map(|topic| &mut topic.writers)
+            .filter(|writer| !writer.is_direct)
             .for_each(|writer| writer.alive_at = sys::now());
         // This ends their pauses.
         self.pace.send_modify(|_| ());
@@ -296,6 +301,11 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Topic {
+    /// The name of a reader, which is also the id of its group.
+    fn reader(&self, kind: &str, number: usize) -> String {
+        format!("{}.{kind}-{number}", self.name)
+    }
+
     fn write(&self, writer: &str, number: usize) -> Write {
         let leads = KEY_LEADS.len();
         let key = if self.is_table { number / leads + KEY_LEADS[number % leads] } else { number % KEYS };
@@ -311,7 +321,7 @@ impl Topic {
 }
 
 impl SharedDay {
-    fn lock(&self) -> MutexGuard<'_, Day> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Day> {
         lock(&self.0)
     }
 }
@@ -358,22 +368,23 @@ impl Notes {
     /// `has_own_offsets`: each cluster counts alone. The leader epoch then tells them apart.
     async fn consume(self, mut consumer: Consumer, has_own_offsets: bool) {
         loop {
-            let event = consumer.next().await;
-            let reader = &mut self.day.lock().topics[self.topic].readers[self.client];
-            match event {
-                Event::Records { partition, records } => reader.reads.extend(records.iter().map(|stored| {
-                    let id = id_of(&stored.record);
-                    tracing::debug!("{} reads {id} at {partition}/{}", reader.name, stored.offset);
-                    let (epoch, offset) = (
-                        if has_own_offsets { stored.leader_epoch } else { 0 },
-                        stored.offset.cast_unsigned(),
-                    );
-                    Read { at: sys::now(), id, partition: partition.cast_unsigned(), offset, epoch }
-                })),
-                Event::Error(why) => reader.errors.push(error(&why, true)),
-                Event::Assigned(partitions) => log::note(&format!("{} has {partitions:?}", reader.name)),
-                Event::Note(text) => log::note(&format!("{}: {text}", reader.name)),
-            }
+            self.note_event(consumer.next().await, has_own_offsets);
+        }
+    }
+
+    fn note_event(&self, event: Event, has_own_offsets: bool) {
+        let reader = &mut self.day.lock().topics[self.topic].readers[self.client];
+        match event {
+            Event::Records { partition, records } => reader.reads.extend(records.iter().map(|stored| {
+                let id = id_of(&stored.record);
+                tracing::debug!("{} reads {id} at {partition}/{}", reader.name, stored.offset);
+                let (epoch, offset) =
+                    (if has_own_offsets { stored.leader_epoch } else { 0 }, stored.offset.cast_unsigned());
+                Read { at: sys::now(), id, partition: partition.cast_unsigned(), offset, epoch }
+            })),
+            Event::Error(why) => reader.errors.push(error(&why, true)),
+            Event::Assigned(partitions) => log::note(&format!("{} has {partitions:?}", reader.name)),
+            Event::Note(text) => log::note(&format!("{}: {text}", reader.name)),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::{
     applications::READERS,
+    change::{At, Change, LONG, SHORT},
     plan::{self, Ending, Event, Fault, Plant, Step},
     setup::{self, Setup, Synchronous},
 };
@@ -24,6 +25,7 @@ const RETURN: Step = Step::of(Event::Return);
 const JOIN: Step = Step::of(Event::Join);
 const MIGRATE: Step = Step::of(Event::Migrate);
 const REPLICATE: Step = Step::of(Event::Replicate);
+const EXPIRE: Step = change(Change::Retention(At::Active, SHORT));
 const RESTART: Fault = Fault::Restart { instance: 0, down: Duration::ZERO };
 const CUT: Fault = Fault::Cut { percent: 100 };
 
@@ -84,6 +86,58 @@ const RARE: &[Case] = &[
     ),
     case("scattered-twice", one_log, &[SWITCH, SWITCH, REPLICATE, QUIET]),
     case("scattered-and-excluded", one_log, &[SWITCH, REPLICATE, Step::of(Event::Exclude), SWITCH]),
+    case("group-reads-a-standby", plain, &[change(Change::ReadStandby)]),
+];
+
+/// One for each change on the clusters. Each has to pass.
+const WORLD: &[Case] = &[
+    case("records-expire", world, &[EXPIRE.pause(12_000), SWITCH, KILL, RETURN]),
+    case(
+        "retention-is-raised",
+        world,
+        &[EXPIRE.pause(8_000), change(Change::Retention(At::Pointsman, LONG)), DESTROY],
+    ),
+    case(
+        "retention-raised-in-an-outage",
+        world,
+        &[EXPIRE.pause(8_000), KILL, change(Change::Retention(At::Pointsman, LONG)), RETURN, SWITCH],
+    ),
+    case("retention-is-refused", world, &[EXPIRE.pause(8_000), change(Change::RefusedRetention), DESTROY]),
+    case(
+        "standby-gets-a-short-retention",
+        world,
+        &[QUIET.pause(6_000), change(Change::Retention(At::Standby, SHORT)), DESTROY],
+    ),
+    case(
+        "defaults-are-raised",
+        world,
+        &[change(Change::Defaults(SHORT)), SWITCH, change(Change::Defaults(LONG)), DESTROY],
+    ),
+    case("standby-gets-a-short-default", world, &[change(Change::StandbyDefault), SWITCH, DESTROY]),
+    case("copy-is-compacted", world, &[change(Change::CompactCopy), DESTROY]),
+    case("records-are-deleted", world, &[change(Change::DeleteRecords(At::Pointsman)), DESTROY]),
+    case("records-are-deleted-directly", world, &[change(Change::DeleteRecords(At::Active)), SWITCH]),
+    case("copied-records-are-deleted", world, &[change(Change::DeleteRecords(At::Standby)), DESTROY]),
+    case("copy-is-deleted", world, &[change(Change::DeleteCopy), DESTROY]),
+    case(
+        "topic-is-created-again-without-ids",
+        |usual| Setup { has_topic_ids: false, ..world(usual) },
+        &[change(Change::Recreate), DESTROY],
+    ),
+    case(
+        "direct-writer",
+        world,
+        &[change(Change::Write(At::Active)), SWITCH, change(Change::Write(At::Standby)), SWITCH],
+    ),
+    case(
+        "lost-tail",
+        |usual| Setup { has_transactions: true, ..world(usual) },
+        &[KILL, change(Change::LoseTail), RETURN, SWITCH],
+    ),
+    case("standby-loses-its-tail", world, &[LOSE_STANDBY, change(Change::LoseTail), RETURN, DESTROY]),
+    case("unclean-election", world, &[change(Change::UncleanElection(At::Active)), SWITCH]),
+    case("unclean-election-on-a-standby", world, &[change(Change::UncleanElection(At::Standby)), DESTROY]),
+    case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
 ];
 
 /// Planted faults, and those that Pointsman still has. `tests/seeds.rs` says what the judge has to find in each.
@@ -91,6 +145,8 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
+    case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
+    case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
@@ -146,16 +202,22 @@ const FAILING: &[Case] = &[
 ];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
-    RARE.iter().chain(FAILING)
+    RARE.iter().chain(WORLD).chain(FAILING)
 }
 
 impl Case {
     /// The usual set-up is one instance with an asynchronous chain and transactions.
-    pub(crate) fn draw(&self, rng: &mut Rng) -> (Setup, Vec<Step>) {
+    ///
+    /// With the world, odd seeds are synchronous, and the last two of each four have a fleet with peers.
+    pub(crate) fn draw(&self, seed: u64, rng: &mut Rng) -> (Setup, Vec<Step>) {
         let drawn = Setup::draw(setup::REPLICATED, rng);
         let chains = vec![&setup::CHAINS[0][..]];
         let usual = Setup { instances: 1, chains, has_transactions: true, fails_back: false, ..drawn };
-        ((self.setup)(usual), self.steps.to_vec())
+        let setup = (self.setup)(usual);
+        (
+            if setup.has_world { setup.varied(seed % 2 == 1, seed % 4 >= 2) } else { setup },
+            self.steps.to_vec(),
+        )
     }
 }
 
@@ -165,6 +227,10 @@ const fn case(name: &'static str, setup: fn(Setup) -> Setup, steps: &'static [St
 
 fn plain(usual: Setup) -> Setup {
     Setup { has_transactions: false, ..usual }
+}
+
+fn world(usual: Setup) -> Setup {
+    Setup { has_world: true, has_large_records: false, ..plain(usual) }
 }
 
 fn mesh(usual: Setup) -> Setup {
@@ -186,6 +252,10 @@ fn switch_points(usual: Setup) -> Setup {
 
 const fn sleep(seconds: u64) -> Step {
     Step::of(Event::Sleep(READERS, Duration::from_secs(seconds)))
+}
+
+const fn change(change: Change) -> Step {
+    Step::of(Event::World(change)).pause(0)
 }
 
 const fn lose(ending: Ending) -> Step {

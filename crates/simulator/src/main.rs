@@ -5,16 +5,19 @@
 
 mod applications;
 mod cases;
+mod change;
 mod etcd;
 mod family;
 mod http;
 mod instance;
 mod log;
 mod machine;
+mod observer;
 mod operator;
 mod peers;
 mod plan;
 mod play;
+mod requests;
 mod seed;
 mod setup;
 mod stage;

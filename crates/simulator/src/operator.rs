@@ -1,19 +1,16 @@
 //! What the operator does. Only the admin API and Kafka's protocol are used, and a refused command is repeated.
 
 use crate::{
-    applications::{Topic, client, error_code},
+    applications::{Topic, client},
     http, log,
     machine::Task,
+    requests::Request,
     setup::{self, Synchronous},
     stage::{PATIENCE, Stage},
     sys,
 };
-use pointsman_sandbox::client::{
-    ClientError,
-    batch::{Record, Stamp, encode},
-    connection::Connection,
-};
-use pointsman_wire::{ApiKey, Struct, Value as Field};
+use pointsman_sandbox::client::{ClientError, batch::Record, connection::Connection};
+use pointsman_wire::{Struct, Value as Field};
 use serde_json::{Value, json};
 use std::{ops::Range, time::Duration};
 
@@ -21,7 +18,7 @@ const PROCESS: &str = "operator";
 const POLL: Duration = Duration::from_millis(400);
 const SWITCH: &str = "/v1/virtual-clusters/main/switch";
 const MIGRATIONS: &str = "/v1/virtual-clusters/main/migrations";
-const REPLICATION: &str = "/v1/virtual-clusters/main/replication";
+pub(crate) const REPLICATION: &str = "/v1/virtual-clusters/main/replication";
 const CREATE_PARTITIONS: i16 = 37;
 const INVALID_PARTITIONS: i16 = 37;
 
@@ -92,6 +89,8 @@ impl Stage {
                 Err(format!("the copy of {} is {}: {}", topic["topic"], topic["state"], topic["reason"]))
             } else if items(&report["standbys"]).any(|standby| standby["commits_age_seconds"].is_null()) {
                 Err("the commits are not copied".into())
+            } else if stage.setup.has_world && report["standbys"][0]["ready"] != true {
+                Err(format!("the standby is not ready: {}", report["standbys"][0]["topics"]))
             } else if chains(&status).any(|chain| chain["one_log"]["synchronous"]["protected"] == false) {
                 Err("a chain is not protected".into())
             } else {
@@ -111,20 +110,16 @@ impl Stage {
     }
 
     /// Sends a record for partition 0 to each of these servers until one takes it.
-    pub(crate) fn write_at(&mut self, servers: Vec<String>, topic: String, record: Record) {
-        let batch = encode(&[record], Stamp::NONE);
-        let partition = Struct::new().with("Index", 0).with("Records", batch);
-        let topic = Struct::new().with("Name", topic).with("PartitionData", vec![partition]);
-        let request = Struct::new().with("Acks", -1).with("TimeoutMs", 30_000).with("TopicData", vec![topic]);
-        self.machine.spawn(PROCESS, async move {
-            for server in &servers {
-                let connection = Connection::open(server, &client(servers.clone(), PROCESS)).await?;
-                if error_code(&connection.call(ApiKey::PRODUCE.0, 9, &request).await?).is_none() {
-                    break;
-                }
-            }
-            Ok::<_, ClientError>(())
-        });
+    pub(crate) fn write_at(&mut self, servers: Vec<String>, topic: &str, record: Record) {
+        self.machine.spawn(PROCESS, Request::produce(topic, record).send(servers, PROCESS));
+    }
+
+    /// Waits until one of these servers has taken a request.
+    pub(crate) fn ask(&mut self, servers: &[String], request: &Request) -> Result<(), String> {
+        self.poll(|stage| {
+            let mut answer = stage.machine.spawn(PROCESS, request.clone().send(servers.to_vec(), PROCESS));
+            stage.answer(&mut answer)
+        })
     }
 
     /// Waits until every cluster has quorum, and none is left out.
@@ -299,6 +294,6 @@ fn chains(status: &Value) -> impl Iterator<Item = &Value> {
     [main].into_iter().chain(items(&main["further_chains"]))
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }

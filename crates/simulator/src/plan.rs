@@ -2,6 +2,7 @@
 
 use crate::{
     applications::READERS,
+    change::{At, Change, LONG, SHORT},
     setup::{Setup, TOMBSTONES},
 };
 use pointsman_testkit::rng::Rng;
@@ -59,6 +60,7 @@ pub(crate) enum Event {
     LoseCommitAnswer,
     /// A topic gets its first records, and the standby refuses just the first batch of their copy.
     RefuseFirstCopy,
+    World(Change),
     /// A fault of which the judge is not told, and that it has to find.
     Plant(Plant),
     /// An episode of a fleet with peers.
@@ -87,6 +89,10 @@ pub(crate) enum Plant {
     Error,
     /// The readers stand still.
     Pause,
+    /// All clusters delete the records of `orders` too early.
+    Expiry,
+    /// The standby loses records in the middle of a log.
+    Holes,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -134,7 +140,7 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     if setup.is_lean() {
         return Vec::new();
     }
-    let mut steps = draw_steps(setup, rng);
+    let mut steps = if setup.has_world { draw_world(setup, rng) } else { draw_steps(setup, rng) };
     if setup.has_standbys() && !setup.rebalance_delay.is_zero() {
         // Only a stable group gets a placeholder. The fault strikes while that joins, or while members follow it.
         let delay = setup.rebalance_delay;
@@ -206,6 +212,53 @@ fn draw_steps(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
         steps.push(draw_step(Event::Lose { chain, ending: Ending::Destroyed }, setup, rng));
     }
     steps
+}
+
+/// Changes on the clusters, each with an event that can show its damage.
+fn draw_world(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let expiry = if rng.chance(50) { Change::Defaults(SHORT) } else { Change::Retention(At::Active, SHORT) };
+    let mut steps = Vec::from_iter(rng.chance(40).then_some(Step::of(Event::World(expiry))));
+    for _ in 0..2 + rng.below(2) {
+        steps.extend(draw_change(setup, rng));
+        let event = if rng.chance(40) { SWITCH } else { draw_event(setup, rng) };
+        steps.extend(draw_episode(event, setup, rng));
+    }
+    if rng.chance(40) {
+        steps.push(draw_step(Event::Lose { chain: 0, ending: Ending::Destroyed }, setup, rng));
+    }
+    steps
+}
+
+fn draw_change(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let cluster = if rng.chance(50) { At::Active } else { At::Standby };
+    let owner = if rng.chance(50) { At::Pointsman } else { At::Active };
+    let change = match rng.below(18) {
+        0 | 1 => Change::Retention(owner, LONG),
+        2 => Change::Retention(At::Standby, SHORT),
+        3 => Change::RefusedRetention,
+        4 => Change::Defaults(LONG),
+        5 => Change::StandbyDefault,
+        6 => Change::DeleteRecords(At::Pointsman),
+        7 => Change::DeleteRecords(cluster),
+        8 => Change::DeleteCopy,
+        9 => Change::Recreate,
+        10 => Change::Write(At::Active),
+        // The producer has stayed behind. On a standby that was never active its records would stop the copy.
+        11 => return vec![Step::of(SWITCH), draw_step(Event::World(Change::Write(At::Standby)), setup, rng)],
+        12 | 13 => Change::UncleanElection(cluster),
+        14 => Change::Quota(cluster, rng.ms(500, 10_000)),
+        number => {
+            let change = if number == 15 { Change::Retention(owner, LONG) } else { Change::LoseTail };
+            let loss = match cluster {
+                At::Standby => Event::LoseStandby { chain: 0 },
+                _ => Event::Lose { chain: 0, ending: Ending::Killed },
+            };
+            return [loss, Event::World(change), Event::Return]
+                .map(|event| draw_step(event, setup, rng))
+                .to_vec();
+        }
+    };
+    vec![draw_step(Event::World(change), setup, rng)]
 }
 
 /// An event, and those that follow from it.

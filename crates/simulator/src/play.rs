@@ -2,10 +2,11 @@
 
 mod evidence;
 mod outages;
+mod world;
 
 use crate::{
     applications::{Applications, READERS, Topic},
-    log,
+    log, observer,
     peers::Trial,
     plan::{Event, Fault, Plant, STALL_MS, Step},
     setup::Setup,
@@ -52,6 +53,7 @@ pub(crate) struct Play {
     payments: Option<Topic>,
     /// Only with network partitions.
     witnesses: Option<Trial>,
+    world: world::World,
 }
 
 impl Play {
@@ -81,6 +83,7 @@ impl Play {
             followed: Vec::new(),
             migrations: 0,
             lost: None,
+            world: world::World::default(),
             reconnected_at: Duration::ZERO,
         })
     }
@@ -92,6 +95,7 @@ impl Play {
         self.stage.machine.run_for(CHECK_INTERVAL + self.stage.setup.latency * 10);
         self.stage.await_complete()?;
         self.open_topics(steps);
+        observer::restart(&mut self.stage, &self.applications);
         if let Some(payments) = &self.payments {
             let Stage { machine, rng, .. } = &mut self.stage;
             self.applications.start_transactions(machine, payments, Rng::new(rng.bits()));
@@ -169,6 +173,7 @@ impl Play {
                 self.note(promises::Event::Connections, Scope::All, sys::now());
                 Ok(())
             }
+            Event::World(change) => self.change(change, step),
             Event::Plant(plant) => self.plant(plant),
             Event::Migrate => self.migrate(step),
             Event::Reset => self.reset(step),
@@ -180,6 +185,7 @@ impl Play {
                 let name = format!("b-{}", self.applications.day().topics.len());
                 self.stage.create_topic(self.stage.setup.chains.len() - 1, &name, PARTITIONS, false)?;
                 self.seasonal = self.applications.add_topic(&name, PARTITIONS, false);
+                observer::restart(&mut self.stage, &self.applications);
                 self.open(&self.seasonal.clone());
                 self.strike(step)
             }
@@ -228,7 +234,7 @@ impl Play {
         match plant {
             Plant::Duplicate => {
                 let record = self.applications.first_record(&self.orders);
-                self.stage.write_at(self.stage.setup.bootstrap(), self.orders.name.clone(), record);
+                self.stage.write_at(self.stage.setup.bootstrap(), &self.orders.name, record);
             }
             Plant::Error => {
                 let fail =
@@ -238,6 +244,15 @@ impl Play {
                     .inject(active, Injected { api: ApiKey::END_TXN.0, broker: None, times: 1, action });
             }
             Plant::Pause => self.stage.machine.freeze(READERS, HISTORY),
+            Plant::Expiry => {
+                self.stage.setup.clusters().for_each(|name| self.stage.cluster(name).expire(i64::MAX))
+            }
+            Plant::Holes => {
+                let active = self.stage.active(0)?;
+                self.stage
+                    .cluster(self.stage.setup.standby(0, active))
+                    .compact(&self.stage.real(&self.orders.name));
+            }
         }
         Ok(())
     }
@@ -293,7 +308,7 @@ impl Play {
             self.stage.machine.run_for(self.stage.rng.ms(0, 1_500));
             self.burst();
             log::note(&format!("a write reaches {active}"));
-            self.stage.write_at(self.stage.setup.servers(active), topic, record);
+            self.stage.write_at(self.stage.setup.servers(active), &topic, record);
             self.note(promises::Event::Connections, Scope::Chain(chain), sys::now());
         }
         if self.stage.setup.strands_records() {
@@ -311,7 +326,7 @@ impl Play {
         let has_orders =
             has(|event| matches!(event, Event::Migrate | Event::Reset | Event::Exclude | Event::Plant(_)))
                 || rng.chance(40);
-        self.followed.extend((has_all || has_orders).then(|| self.orders.clone()));
+        self.followed.extend((has_all || has_orders || setup.has_world).then(|| self.orders.clone()));
         self.followed.extend((has_all || !has_orders).then(|| self.prices.clone()));
         self.followed.clone().iter().for_each(|topic| self.open(topic));
         if has_all

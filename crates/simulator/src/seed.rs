@@ -60,7 +60,7 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
     log::start(shown);
     let mut rng = Rng::new(seed);
     let (setup, steps) = match case {
-        Some(case) => case.draw(&mut rng),
+        Some(case) => case.draw(seed, &mut rng),
         None => {
             let setup = Setup { ignores_permit, ..Setup::draw(seed, &mut rng) };
             let steps = plan::draw(&setup, &mut rng);
@@ -109,7 +109,14 @@ fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<St
         // Other findings would count records that are only in flight, and effects of the event that has not ended.
         Err(why) => {
             let is_certain = |kind| {
-                matches!(kind, Kind::Uncopied | Kind::AbortedRead | Kind::NeverWritten | Kind::OffsetReused)
+                matches!(
+                    kind,
+                    Kind::FalseGreen
+                        | Kind::Uncopied
+                        | Kind::AbortedRead
+                        | Kind::NeverWritten
+                        | Kind::OffsetReused
+                )
             };
             [vec![why], play.findings(is_certain)].concat()
         }

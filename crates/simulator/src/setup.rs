@@ -43,6 +43,8 @@ const RICH_EVERY: u64 = 500;
 const ALL_RICH: u64 = 3_900_000;
 /// Seeds from this one on have synchronous replication. The rich ones stand among them as among [`PEERS`].
 const SYNCHRONOUS: u64 = 4_000_000;
+/// Seeds from this one on have the [world](crate::change). The odd ones are synchronous, and the last two of each eight have one instance.
+const WORLD: u64 = 5_000_000;
 /// Lean seeds of each kind have so many different starts.
 const STARTS: u64 = 4 * RICH_EVERY;
 /// The clusters of each chain. The second chain has the topics `b-*`.
@@ -70,6 +72,10 @@ pub(crate) struct Setup {
     pub(crate) fails_back: bool,
     /// Brokers have the rule of Kafka 4.5 for empty logs.
     pub(crate) strict_first_sequence: bool,
+    /// False: brokers have the APIs of Kafka 2.7.
+    pub(crate) has_topic_ids: bool,
+    /// The clusters [change](crate::change), and run retention and compaction by their own settings.
+    pub(crate) has_world: bool,
     /// Some records are large enough to be streamed.
     pub(crate) has_large_records: bool,
     /// `group.initial.rebalance.delay.ms`.
@@ -107,6 +113,8 @@ impl Setup {
             Self::draw_recommended(seed / 2, rng)
         } else if MIXED.contains(&seed) {
             Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
+        } else if seed >= WORLD {
+            Self::draw_world(seed, rng)
         } else if seed >= SYNCHRONOUS {
             Self::draw_synchronous(seed - SYNCHRONOUS, rng)
         } else if PEERS.contains(&seed) {
@@ -128,6 +136,27 @@ impl Setup {
             has_transactions: rng.chance(70),
             ..usual.with_peers(has_partitions)
         }
+    }
+
+    fn draw_world(seed: u64, rng: &mut Rng) -> Self {
+        let (usual, has_topic_ids) = (Self::draw_without_peers(REPLICATED, rng), rng.chance(80));
+        let single = Self {
+            has_world: true,
+            has_topic_ids,
+            instances: 1,
+            chains: vec![&CHAINS[0][..]],
+            has_transactions: has_topic_ids && rng.chance(40),
+            // The observer reads all logs each second.
+            has_large_records: false,
+            ..usual
+        };
+        single.varied(seed % 2 == 1, seed % 8 < 6)
+    }
+
+    /// An asynchronous chain on one instance, with another replication or on a fleet with peers.
+    pub(crate) fn varied(self, is_synchronous: bool, has_peers: bool) -> Self {
+        let single = Self { synchronous: is_synchronous.then_some(Synchronous::Clean), ..self };
+        if has_peers { single.with_peers(false) } else { single }
     }
 
     /// The same on a fleet with peers.
@@ -203,6 +232,8 @@ impl Setup {
             is_replicated: is_replicated && !turns_replication_on,
             turns_replication_on,
             excludes_orders: false,
+            has_topic_ids: true,
+            has_world: false,
             // A fleet needs peers for them.
             has_transactions: is_replicated && !turns_replication_on && !is_fleet && rng.chance(50),
             instances: if is_fleet { 3 } else { 1 },

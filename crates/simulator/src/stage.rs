@@ -3,6 +3,8 @@
 mod faults;
 mod logs;
 
+pub(crate) use logs::{id_list, ids};
+
 use crate::{
     applications::{READERS, WRITERS},
     etcd::Etcd,
@@ -80,6 +82,8 @@ impl Stage {
         let retention = TOMBSTONES.as_millis().to_string();
         let mut settings = vec![("cleanup.policy", if is_table { "compact" } else { "delete" })];
         settings.extend(self.setup.expires_tombstones().then_some(("delete.retention.ms", &*retention)));
+        // Only `orders` follows the defaults of the brokers.
+        settings.extend((self.setup.has_world && name != "orders").then_some(("retention.ms", "-1")));
         for on in self.setup.chains[chain] {
             // The copier has to create the first topics on the standbys.
             if !self.setup.is_replicated || !self.instances.is_empty() || *on == self.setup.chains[chain][0] {
@@ -236,9 +240,14 @@ fn start_cluster(machine: &mut Machine, setup: &Setup, name: &str) -> Result<Arc
     let spec = ClusterSpec {
         ports: setup.ports(name),
         strict_first_sequence: setup.strict_first_sequence,
+        has_topic_ids: setup.has_topic_ids,
         initial_rebalance_delay: setup.rebalance_delay,
         tick: if setup.is_lean() { TICK * 4 } else { TICK },
         ..ClusterSpec::new(name, setup.brokers.into())
     };
-    complete(machine, name, Cluster::start(spec)).map(Arc::new)
+    let cluster = Arc::new(complete(machine, name, Cluster::start(spec))?);
+    if setup.has_world {
+        machine.spawn(name, logs::clean_up(cluster.clone()));
+    }
+    Ok(cluster)
 }

@@ -3,7 +3,7 @@
 use super::{Play, Scope};
 use crate::{
     applications::READERS,
-    log,
+    log, observer,
     plan::{Ending, STALL_MS, Step},
     sys,
 };
@@ -25,9 +25,17 @@ pub(super) struct Lost {
     is_final: bool,
 }
 
+impl Lost {
+    /// Whether another cluster serves its chains.
+    pub(super) fn is_replaced(&self) -> bool {
+        self.events.iter().all(|(_, event)| *event != Event::Unavailable)
+    }
+}
+
 impl Play {
     pub(super) fn lose(&mut self, chain: usize, ending: Ending, step: &Step) -> Result<(), String> {
-        if ending == Ending::Destroyed {
+        // The promises are those for a standby that is ready, which the world may have ended.
+        if ending == Ending::Destroyed || self.stage.setup.has_world {
             self.stage.await_ready()?;
         }
         if self.stage.setup.strands_records() {
@@ -145,6 +153,7 @@ impl Play {
         let since = sys::now();
         self.note_outage(&lost, since);
         if lost.is_final { self.stage.replace_lost() } else { self.stage.bring_back() }?;
+        observer::restart(&mut self.stage, &self.applications);
         self.start_further_readers();
         if self.stage.setup.is_replicated && self.stage.rng.chance(50) {
             // New values and the fault then meet the delivery of late records.
@@ -158,6 +167,7 @@ impl Play {
         self.strike(step)?;
         self.stage.await_complete()?;
         self.note(Event::Return, Scope::Cluster(lost.name), since);
+        self.note_damage_of_outage(since);
         Ok(())
     }
 

@@ -14,8 +14,18 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
+const CLEAN_UP_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Stage {
+    pub(crate) fn cluster(&self, name: &str) -> &Arc<Cluster> {
+        &self.clusters[name]
+    }
+
+    /// The ids of a topic's records on a cluster.
+    pub(crate) fn held(&self, cluster: &str, topic: &str) -> HashSet<String> {
+        ids(&self.clusters[cluster], &self.real(topic))
+    }
+
     /// The ids of a topic's records that are on more than one cluster.
     pub(crate) fn copied(&self, topic: &str) -> HashSet<String> {
         let (name, mut seen) = (self.real(topic), HashSet::new());
@@ -68,16 +78,24 @@ impl Stage {
         format!("{}{topic}", self.setup.prefix)
     }
 
-    /// Lets a cluster compact a table every few seconds.
+    /// Lets a cluster compact a table every few seconds. With the world, its own settings decide that.
     pub(super) fn start_cleaner(&mut self, cluster: &str, table: &str) {
+        if self.setup.has_world {
+            return;
+        }
         let (interval, expires) = (self.setup.scaled(COMPACTION_INTERVAL), self.setup.expires_tombstones());
         self.machine
             .spawn(cluster, compact(self.clusters[cluster].clone(), self.real(table), interval, expires));
     }
 }
 
-fn ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
-    let mut ids = HashSet::new();
+pub(crate) fn ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
+    id_list(cluster, topic).into_iter().collect()
+}
+
+/// The id of each record in each replica.
+pub(crate) fn id_list(cluster: &Cluster, topic: &str) -> Vec<String> {
+    let mut ids = Vec::new();
     for records in cluster.batches(topic) {
         let fetched = Fetched { records, ..Fetched::default() };
         for batch in fetched.batches().expect("sound batches").iter().filter(|batch| batch.is_committed) {
@@ -99,5 +117,15 @@ async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration, expir
             &topic,
             horizon.and_then(|at| at.as_millis().try_into().ok()).unwrap_or(i64::MIN),
         );
+    }
+}
+
+/// Runs retention and compaction by a cluster's own settings. What expires while it is down is gone when it returns.
+pub(super) async fn clean_up(cluster: Arc<Cluster>) {
+    loop {
+        sleep(CLEAN_UP_INTERVAL).await;
+        let now_ms = i64::try_from((sys::EPOCH + sys::now()).as_millis()).expect("a time of this age");
+        cluster.expire(now_ms);
+        cluster.clean(now_ms);
     }
 }

@@ -1,0 +1,324 @@
+//! How each [`Change`] is made, and what the judge learns of it. These days have one chain.
+
+use super::{PARTITIONS, Play, Scope};
+use crate::{
+    applications::Topic,
+    change::{At, Change, LONG},
+    log, observer,
+    plan::Step,
+    requests::Request,
+    stage::id_list,
+    sys,
+};
+use pointsman_sandbox::client::batch::Record;
+use pointsman_testkit::judge::{
+    self, Custody,
+    promises::{COPIED_WITHIN, Event, NOTICED_WITHIN, SETTINGS_WITHIN},
+};
+use std::{collections::HashSet, time::Duration};
+
+const RETENTION: &str = "retention.ms";
+/// The default of a standby that deletes nearly everything.
+const TINY: Duration = Duration::from_secs(2);
+/// Longer than the `timeout` of a synchronous standby.
+const QUOTA: Duration = Duration::from_secs(7);
+/// A log loses up to so many offsets.
+const TAIL: usize = 6;
+const DIRECT_RECORDS: usize = 5;
+/// A slow consumer is still behind when the copier would remove it.
+const BACKLOG: usize = 30;
+/// It has committed after the first time, and read everything after the second.
+const SLOW_READ: [Duration; 2] = [Duration::from_secs(7), Duration::from_secs(40)];
+
+/// What earlier changes have left.
+#[derive(Default)]
+pub(super) struct World {
+    /// The owner has set a retention, so defaults do not count.
+    has_override: bool,
+    /// The defaults differ, so a cluster may have an override of Pointsman.
+    has_unequal_defaults: bool,
+    /// What has happened to the cluster that is down.
+    damage: Option<Event>,
+}
+
+/// Where a request goes.
+struct Target {
+    cluster: &'static str,
+    servers: Vec<String>,
+    /// The name of `orders` there.
+    orders: String,
+}
+
+impl Play {
+    /// Returns when Pointsman has had the time to notice the change.
+    pub(super) fn change(&mut self, change: Change, step: &Step) -> Result<(), String> {
+        match &self.lost {
+            Some(lost) if !lost.is_replaced() => return self.strike(step),
+            Some(_) => {}
+            // Otherwise two changes could take one copy each.
+            None => self.stage.await_ready()?,
+        }
+        self.burst();
+        let since = sys::now();
+        let event = self.make(change)?;
+        self.strike(step)?;
+        if self.lost.is_some() {
+            self.world.damage = Some(event);
+        }
+        self.stage.machine.run_for(time_to_notice(change));
+        self.note(event, Scope::All, since);
+        Ok(())
+    }
+
+    /// Pointsman meets the changes of an outage at the return, which began at this time.
+    pub(super) fn note_damage_of_outage(&mut self, since: Duration) {
+        if let Some(event) = self.world.damage.take() {
+            self.note(event, Scope::All, since);
+        }
+    }
+
+    /// Returns its row of the promises.
+    fn make(&mut self, change: Change) -> Result<Event, String> {
+        let (event, made) = match change {
+            Change::Retention(At::Standby, time) => {
+                (Event::StandbyDamage, self.set(At::Standby, RETENTION, &millis(time)))
+            }
+            Change::Retention(at, time) => (Event::Retention, self.set_retention(at, time)),
+            Change::RefusedRetention => (Event::Retention, self.refuse_retention()),
+            Change::Defaults(time) => (Event::Retention, self.set_defaults(time)),
+            Change::StandbyDefault => {
+                self.world.has_unequal_defaults = true;
+                (Event::StandbyDamage, self.set_default(At::Standby, TINY))
+            }
+            Change::CompactCopy => (Event::StandbyDamage, self.set(At::Standby, "cleanup.policy", "compact")),
+            Change::DeleteRecords(At::Pointsman) => (Event::Deletion, self.delete_records()),
+            Change::DeleteRecords(At::Active) => (Event::Deletion, self.delete_directly(At::Active)),
+            Change::DeleteRecords(At::Standby) => (Event::StandbyDamage, self.delete_directly(At::Standby)),
+            Change::DeleteCopy => {
+                let Target { servers, orders, .. } = self.target(At::Standby)?;
+                (Event::StandbyDamage, self.stage.ask(&servers, &Request::delete_topic(&orders)))
+            }
+            Change::Recreate => (Event::Deletion, self.recreate()),
+            Change::Write(at) => {
+                let topics = self.followed.clone();
+                (
+                    Event::DirectWrite,
+                    topics.iter().try_for_each(|topic| self.write(at, topic, DIRECT_RECORDS)),
+                )
+            }
+            Change::ReadStandby => (Event::DirectWrite, self.read_standby()),
+            Change::LoseTail => (Event::LostTail, self.truncate(At::Standby)),
+            Change::UncleanElection(At::Standby) => (Event::StandbyDamage, self.truncate(At::Standby)),
+            Change::UncleanElection(at) => (Event::UncleanElection, self.truncate(at)),
+            Change::Quota(at, time) => (Event::Quota, self.throttle(at, time)),
+        };
+        made.map(|()| event)
+    }
+
+    fn target(&mut self, at: At) -> Result<Target, String> {
+        let (active, setup) = (self.stage.active(0)?, &self.stage.setup);
+        let cluster = if at == At::Standby { setup.standby(0, active) } else { active };
+        Ok(match at {
+            At::Pointsman => Target { cluster, servers: setup.bootstrap(), orders: self.orders.name.clone() },
+            _ => Target {
+                cluster,
+                servers: setup.servers(cluster),
+                orders: self.stage.real(&self.orders.name),
+            },
+        })
+    }
+
+    fn custody(&self, topic: &Topic, note: impl FnOnce(&mut Custody)) {
+        note(&mut self.applications.day().topics[topic.index].custody);
+    }
+
+    fn set(&mut self, at: At, name: &str, value: &str) -> Result<(), String> {
+        let Target { servers, orders, .. } = self.target(at)?;
+        self.stage.ask(&servers, &Request::set(Some(&orders), name, value))
+    }
+
+    fn set_retention(&mut self, at: At, time: Duration) -> Result<(), String> {
+        self.set(at, RETENTION, &millis(time))?;
+        if self.lost.is_some() {
+            self.keep_expiry_of_uncopied()?;
+        }
+        self.world.has_override = true;
+        self.custody(&self.orders, |custody| custody.set_retention(sys::now(), time));
+        Ok(())
+    }
+
+    /// Nobody can change the retention of records that only a cluster has which is down.
+    fn keep_expiry_of_uncopied(&mut self) -> Result<(), String> {
+        let active = self.stage.active(0)?;
+        let [served, away] = [active, self.stage.setup.standby(0, active)]
+            .map(|name| self.stage.held(name, &self.orders.name));
+        let judge::Topic { writers, custody, .. } = &mut self.applications.day().topics[self.orders.index];
+        let writes = writers.iter().flat_map(|writer| &writer.writes);
+        for write in writes.filter(|write| away.contains(&write.id) && !served.contains(&write.id)) {
+            if let Some(end) = custody.end_of(write) {
+                custody.release(end, [write.id.clone()]);
+            }
+        }
+        Ok(())
+    }
+
+    fn refuse_retention(&mut self) -> Result<(), String> {
+        let standby = self.target(At::Standby)?.cluster;
+        self.stage.cluster(standby).refuse_setting(Some(RETENTION));
+        self.set_retention(At::Pointsman, LONG)?;
+        self.stage.machine.run_for(SETTINGS_WITHIN + NOTICED_WITHIN);
+        self.stage.cluster(standby).refuse_setting(None);
+        Ok(())
+    }
+
+    fn set_default(&mut self, at: At, time: Duration) -> Result<(), String> {
+        let servers = self.target(at)?.servers;
+        self.stage.ask(&servers, &Request::set(None, "log.retention.ms", &millis(time)))
+    }
+
+    fn set_defaults(&mut self, time: Duration) -> Result<(), String> {
+        self.set_default(At::Standby, time)?;
+        self.set_default(At::Active, time)?;
+        let delay = if self.world.has_unequal_defaults { SETTINGS_WITHIN } else { Duration::ZERO };
+        self.world.has_unequal_defaults = false;
+        if !self.world.has_override {
+            self.custody(&self.orders, |custody| custody.set_retention(sys::now() + delay, time));
+        }
+        Ok(())
+    }
+
+    /// Only readers know the offsets that clients see.
+    fn delete_records(&mut self) -> Result<(), String> {
+        let mut reads = self.applications.day().topics[self.orders.index].readers[0].reads.clone();
+        reads.retain(|read| read.partition == 0);
+        let before = reads.get(reads.len() / 2).ok_or("no record was read")?.offset;
+        let deleted = reads.into_iter().filter(|read| read.offset < before).map(|read| read.id);
+        self.custody(&self.orders, |custody| custody.release(sys::now(), deleted));
+        let Target { servers, orders, .. } = self.target(At::Pointsman)?;
+        self.stage.ask(&servers, &Request::delete_records(&orders, before.cast_signed()))?;
+        self.custody(&self.orders, |custody| custody.note_deletion(sys::now(), 0, before));
+        Ok(())
+    }
+
+    fn delete_directly(&mut self, at: At) -> Result<(), String> {
+        let Target { cluster, servers, orders } = self.target(at)?;
+        let offsets = self.stage.cluster(cluster).offsets(&orders, 0).ok_or("the topic is missing")?;
+        let (since, before) = (sys::now(), self.stage.held(cluster, &self.orders.name));
+        self.stage.ask(&servers, &Request::delete_records(&orders, offsets.start.midpoint(offsets.end)))?;
+        if at == At::Active {
+            let deleted = &before - &self.stage.held(cluster, &self.orders.name);
+            self.custody(&self.orders, |custody| custody.release(since, deleted));
+        }
+        Ok(())
+    }
+
+    /// The judge does not know the records of the former topic, so no reader may get them.
+    fn recreate(&mut self) -> Result<(), String> {
+        let (name, servers) =
+            (format!("b-{}", self.applications.names().len()), self.stage.setup.bootstrap());
+        self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
+        for _ in 0..DIRECT_RECORDS {
+            self.stage.ask(&servers, &Request::produce(&name, Record::now(None, Some("former".into()))))?;
+        }
+        self.stage.machine.run_for(COPIED_WITHIN);
+        self.stage.ask(&servers, &Request::delete_topic(&name))?;
+        self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
+        let topic = self.applications.add_topic(&name, PARTITIONS, false);
+        observer::restart(&mut self.stage, &self.applications);
+        self.open(&topic);
+        self.followed.push(topic);
+        Ok(())
+    }
+
+    fn write(&mut self, at: At, topic: &Topic, count: usize) -> Result<(), String> {
+        let (servers, real, stage) =
+            (self.target(at)?.servers, self.stage.real(&topic.name), &mut self.stage);
+        self.applications.write_directly(topic, count, |record| {
+            stage.machine.run_for(stage.rng.ms(0, 300));
+            stage.ask(&servers, &Request::produce(&real, record))
+        })
+    }
+
+    /// The group of that id reads everything through Pointsman, so its commits lie ahead of the slow consumer's.
+    fn read_standby(&mut self) -> Result<(), String> {
+        let ([committed, done], name) = (SLOW_READ, "audit");
+        self.stage.create_topic(0, name, 1, false)?;
+        let topic = self.applications.add_topic(name, 1, false);
+        self.write(At::Active, &topic, BACKLOG)?;
+        let (servers, real) = (self.target(At::Standby)?.servers, self.stage.real(name));
+        self.applications.read_directly(&mut self.stage.machine, &topic, (servers, &real), done);
+        self.stage.machine.run_for(committed);
+        self.applications.start_reader(&mut self.stage.machine, &topic, 1);
+        self.stage.machine.run_for(done - committed);
+        Ok(())
+    }
+
+    /// The active cluster keeps its transactions, because Kafka itself breaks those that lose a record or a marker.
+    fn truncate(&mut self, at: At) -> Result<(), String> {
+        let cluster = self.target(at)?.cluster;
+        let payments = self.payments.clone().filter(|_| at == At::Standby);
+        for topic in self.followed.clone().into_iter().chain(payments) {
+            let lost = self.cut_tails(cluster, &topic);
+            let uncopied = &lost - &self.stage.held(self.stage.setup.standby(0, cluster), &topic.name);
+            self.custody(&topic, |custody| custody.release(sys::now(), uncopied));
+            if at != At::Standby {
+                self.custody(&topic, |custody| custody.note_truncation(sys::now(), lost));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the ids of the records that the cluster has lost.
+    fn cut_tails(&mut self, name: &str, topic: &Topic) -> HashSet<String> {
+        let (cluster, real) = (self.stage.cluster(name).clone(), self.stage.real(&topic.name));
+        let mut lost = id_list(&cluster, &real);
+        for partition in 0..i32::from(topic.partitions) {
+            let Some(offsets) = cluster.offsets(&real, partition) else { continue };
+            let end = offsets.clone().nth_back(self.stage.rng.below(TAIL)).unwrap_or(offsets.start);
+            log::note(&format!("{name} cuts {real}/{partition} with the offsets {offsets:?} at {end}"));
+            cluster.truncate(&real, partition, end);
+        }
+        // A cluster may also have a hidden instance of a record, which does not replace the lost one.
+        for kept in id_list(&cluster, &real) {
+            if let Some(at) = lost.iter().position(|id| *id == kept) {
+                lost.swap_remove(at);
+            }
+        }
+        lost.into_iter().collect()
+    }
+
+    fn throttle(&mut self, at: At, time: Duration) -> Result<(), String> {
+        let name = self.target(at)?.cluster;
+        self.stage.cluster(name).throttle_fetches(time);
+        self.stage.machine.run_for(QUOTA);
+        self.stage.cluster(name).throttle_fetches(Duration::ZERO);
+        Ok(())
+    }
+}
+
+fn time_to_notice(change: Change) -> Duration {
+    match change {
+        // A standby that keeps more does no harm.
+        Change::Retention(At::Pointsman | At::Active, time) | Change::Defaults(time) if time < LONG => {
+            Duration::ZERO
+        }
+        Change::Retention(..)
+        | Change::Defaults(_)
+        | Change::RefusedRetention
+        | Change::StandbyDefault
+        | Change::CompactCopy => SETTINGS_WITHIN + NOTICED_WITHIN,
+        Change::ReadStandby => Duration::ZERO,
+        // The last connection is muted for so long.
+        Change::Quota(_, time) => time,
+        Change::DeleteRecords(_)
+        | Change::DeleteCopy
+        | Change::Recreate
+        | Change::Write(_)
+        | Change::LoseTail
+        | Change::UncleanElection(_) => NOTICED_WITHIN,
+    }
+}
+
+fn millis(time: Duration) -> String {
+    time.as_millis().to_string()
+}
