@@ -25,6 +25,9 @@ const FETCH: i16 = 1;
 const METADATA: i16 = 3;
 const API_VERSIONS: i16 = 18;
 const CREATE_TOPICS: i16 = 19;
+const OFFSET_FOR_LEADER_EPOCH: i16 = 23;
+const POLICY_VIOLATION: i16 = 44;
+const FENCED_LEADER_EPOCH: i16 = 74;
 
 async fn cluster(change: impl FnOnce(&mut ClusterSpec)) -> Cluster {
     let mut spec = ClusterSpec::new("test", 3);
@@ -280,4 +283,103 @@ async fn a_partition_holds_so_many_bytes_and_forgets_the_oldest() {
     let reported =
         answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next().expect("told").clone();
     assert_eq!((reported.i16("ErrorCode"), reported.int("LogStartOffset")), (1, first));
+}
+
+/// One broker, whose topic `t` has three batches of one record.
+async fn single(configs: &[(&str, &str)]) -> (Cluster, Connection) {
+    let cluster = cluster(|spec| spec.brokers = 1).await;
+    cluster.create_topic("t", 1, 1, configs).expect("a topic");
+    let connection = connect(&cluster, 0).await;
+    for _ in 0..3 {
+        assert_eq!(produce(&connection, "t", -1, LONG).await.i16("ErrorCode"), 0);
+    }
+    (cluster, connection)
+}
+
+/// Fetches behind the three records of [`single`].
+async fn fetch_behind(connection: &Connection, current_epoch: i32) -> Struct {
+    let partition = Struct::new()
+        .with("CurrentLeaderEpoch", current_epoch)
+        .with("FetchOffset", 3)
+        .with("LastFetchedEpoch", 0);
+    let topic = Struct::new().with("Topic", "t").with("Partitions", vec![partition]);
+    connection.call(FETCH, 12, &Struct::new().with("Topics", vec![topic])).await.expect("an answer")
+}
+
+fn first_partition(answer: &Struct, topics: &str) -> Struct {
+    answer.structs(topics).flat_map(|topic| topic.structs("Partitions")).next().expect("a partition").clone()
+}
+
+#[tokio::test]
+async fn leader_epochs_show_where_a_log_was_cut() {
+    let (cluster, connection) = single(&[]).await;
+
+    cluster.truncate("t", 0, 1);
+
+    for offset in 1..4 {
+        assert_eq!(produce(&connection, "t", -1, LONG).await.int("BaseOffset"), offset);
+    }
+    let stale = first_partition(&fetch_behind(&connection, 0).await, "Responses");
+    assert_eq!(stale.i16("ErrorCode"), FENCED_LEADER_EPOCH);
+    let current = first_partition(&fetch_behind(&connection, 1).await, "Responses");
+    let Value::Struct(diverging) = current.get("DivergingEpoch") else { panic!("{current:?}") };
+    assert_eq!((diverging.int("Epoch"), diverging.int("EndOffset")), (0, 1));
+    let partition = Struct::new().with("CurrentLeaderEpoch", 1).with("LeaderEpoch", 0);
+    let topic = Struct::new().with("Topic", "t").with("Partitions", vec![partition]);
+    let answer =
+        connection.call(OFFSET_FOR_LEADER_EPOCH, 3, &Struct::new().with("Topics", vec![topic])).await;
+    assert_eq!(first_partition(&answer.expect("an answer"), "Topics").int("EndOffset"), 1);
+}
+
+#[tokio::test]
+async fn a_single_broker_leads_in_a_new_epoch_after_a_restart() {
+    let (cluster, _) = single(&[]).await;
+
+    cluster.kill(0);
+    cluster.restart(0).await.expect("its port");
+
+    assert!(cluster.wait_serving(0, LIMIT).await);
+    produce(&connect(&cluster, 0).await, "t", -1, LONG).await;
+    let records = Admin::new(config(&cluster)).read_partition("t", 0).await.expect("records");
+    assert_eq!(Vec::from_iter(records.iter().map(|record| record.leader_epoch)), [0, 0, 0, 1]);
+}
+
+#[tokio::test]
+async fn retention_follows_the_settings_of_a_topic() {
+    let tomorrow = Record::now(None, None).timestamp + 86_400_000;
+    for (configs, start) in [
+        (&[][..], 0),
+        (&[("retention.ms", "1000")], 3),
+        (&[("retention.ms", "1000"), ("cleanup.policy", "compact")], 0),
+        (&[("retention.ms", "-1"), ("retention.bytes", "1")], 2),
+    ] {
+        let (cluster, _) = single(configs).await;
+        cluster.kill(0);
+        cluster.expire(tomorrow);
+        assert_eq!(cluster.offsets("t", 0), Some(start..3), "{configs:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_throttled_fetch_is_empty_and_mutes_its_connection() {
+    let (cluster, connection) = single(&[]).await;
+
+    cluster.throttle_fetches(Duration::from_secs(600));
+
+    let answer = fetch_behind(&connection, 0).await;
+    assert_eq!((answer.int("ThrottleTimeMs"), answer.structs("Responses").count()), (600_000, 0));
+    assert!(is_silent(&connection).await);
+}
+
+#[tokio::test]
+async fn brokers_can_lack_topic_ids_and_refuse_a_setting() {
+    let cluster = cluster(|spec| spec.has_topic_ids = false).await;
+    let admin = Admin::new(config(&cluster));
+
+    cluster.refuse_setting(Some("segment.ms"));
+
+    let refusal = admin.create_topic("t", 1, 1, &[("segment.ms", "1")]).await.expect_err("a refusal");
+    assert_eq!(refusal.protocol_code(), Some(POLICY_VIOLATION));
+    admin.create_topic("t", 1, 1, &[("retention.ms", "1")]).await.expect("a topic");
+    assert!(admin.describe("t").await.expect("the topic").id.is_nil());
 }
