@@ -13,6 +13,7 @@ pub(super) struct Copies {
 #[derive(Debug, Deserialize)]
 pub(super) struct Standby {
     pub(super) commits_age_seconds: Option<u64>,
+    pub(super) ready: bool,
     topics: Vec<Topic>,
 }
 

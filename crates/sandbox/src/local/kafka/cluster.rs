@@ -233,7 +233,8 @@ impl Cluster {
         self.dir.join(format!("broker-{broker}.log"))
     }
 
-    fn data(&self, broker: usize) -> PathBuf {
+    /// The directory with a broker's partitions.
+    pub fn data(&self, broker: usize) -> PathBuf {
         self.dir.join(format!("data-{broker}"))
     }
 

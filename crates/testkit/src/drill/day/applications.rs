@@ -8,10 +8,10 @@ use super::jvm::Jvm;
 use super::options::Options;
 use super::records::{self, Content};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
-use crate::judge::{self, Copied, Day, Group, Incident, Kind};
+use crate::judge::{self, Copied, Custody, Day, Group, Incident, Kind};
 
 /// How long a busy machine may take to pass a response to its application.
-const DELAY: Duration = Duration::from_secs(2);
+pub(super) const DELAY: Duration = Duration::from_secs(2);
 /// A member may learn of an event only with its next heartbeat, after up to 5 s.
 const SETTLING: Duration = Duration::from_secs(5).saturating_add(DELAY);
 /// Java's default, and the interval in which a broker looks for expired transactions.
@@ -19,6 +19,9 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60 + 10);
 /// The longest defaults of the libraries.
 const GROUP: Group =
     Group { commit_interval: Duration::from_secs(5), session_timeout: Duration::from_secs(45) };
+
+/// In the name of a producer that bypasses Pointsman.
+pub(super) const DIRECT: &str = ".direct.";
 
 pub(super) struct Applications<'a> {
     options: &'a Options,
@@ -28,6 +31,8 @@ pub(super) struct Applications<'a> {
     incidents: Vec<(String, Incident)>,
     /// Of all topics together.
     pub(super) copies: Vec<Copied>,
+    /// Likewise.
+    pub(super) custody: Custody,
     /// Each with the time of its deletion. A topic that is created again gets another entry.
     topics: Vec<(String, Content, Duration)>,
     clients: Vec<Client>,
@@ -55,6 +60,7 @@ impl<'a> Applications<'a> {
             jvm,
             incidents: Vec::new(),
             copies: Vec::new(),
+            custody: Custody::default(),
             topics: Vec::new(),
             clients: Vec::new(),
         })
@@ -135,6 +141,17 @@ impl<'a> Applications<'a> {
         self.signal(Client::is_reader, "resume", Driver::resume)
     }
 
+    /// Stops one producer. The readers of its topic go on.
+    pub(super) fn stop_writer(&mut self, name: &str) -> Result<(), String> {
+        let is_meant = |client: &Client| client.spec.client == name;
+        self.clients
+            .iter_mut()
+            .filter(|client| is_meant(client))
+            .for_each(|client| client.closed = Some(client.started));
+        self.signal(is_meant, "stop", Driver::stop)?;
+        self.wait(is_meant, is_done)
+    }
+
     pub(super) fn mark_rewound(&mut self, group: &str, at: Duration) {
         self.clients
             .iter_mut()
@@ -204,6 +221,7 @@ impl<'a> Applications<'a> {
                 .map(|(_, incident)| incident.clone())
                 .collect(),
             copies: self.copies.iter().filter(|copied| copied.at < *deleted).cloned().collect(),
+            custody: if *deleted == Duration::MAX { self.custody.clone() } else { Custody::default() },
             ..judge::Topic::default()
         };
         let mut topics: Vec<judge::Topic> = self.topics.iter().map(empty).collect();
@@ -230,7 +248,7 @@ impl<'a> Applications<'a> {
                             client.library,
                             ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython
                         ),
-                    is_direct: false,
+                    is_direct: client.spec.client.contains(DIRECT),
                     writes: records::writes(&client.spec, self.topics[client.topic].1, &events, clock),
                     alive_at: client.closed.unwrap_or_default(),
                     errors,

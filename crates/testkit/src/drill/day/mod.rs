@@ -4,6 +4,7 @@
 //! events, and what the brokers held.
 
 mod applications;
+mod direct;
 mod endurance;
 mod journal;
 mod jvm;

@@ -30,6 +30,8 @@ cargo xtask drill day [options]
   --events A,B          these events, in this order: switch, lose, return, restart, crash, takeover, reset, delete, create, grow;
                         in a mesh: switch-b, lose-b, migrate; in a fleet: kill-leader, pause-instance, lose-etcd, and only
                         here: roll (a rolling restart), etcd (clients must work without it). switch:20 repeats an event
+  --world               with copy and without mesh, adds changes on the clusters to the seeded events. --events takes them too:
+                        direct-writer, short-default, trim-copy, delete-copy, quota, and return-cut (a return with cut files)
   --outage SECONDS      how long the event etcd stops all members, default 20
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs. Java always runs
   --rate N              records per second of each producer, default 5
@@ -55,6 +57,7 @@ pub struct Options {
     pub(super) seeds: Vec<u64>,
     pub(super) length: Duration,
     pub(super) endurance: bool,
+    world: bool,
     pub(super) rebalance_delay: Duration,
     pub(super) events: Option<Vec<Event>>,
     pub(super) libraries: Vec<ClientKind>,
@@ -79,6 +82,7 @@ impl Options {
             seeds: vec![1],
             length: ROUND,
             endurance: false,
+            world: false,
             rebalance_delay: Duration::ZERO,
             events: None,
             libraries: LIBRARIES.to_vec(),
@@ -102,6 +106,7 @@ impl Options {
                 "--seeds" | "--seed" => options.seeds = list(name, value()?)?,
                 "--length" => length = Some(seconds(name, value()?)?),
                 "--endurance" => options.endurance = true,
+                "--world" => options.world = true,
                 "--rebalance-delay" => options.rebalance_delay = seconds(name, value()?)?,
                 "--events" => options.events = Some(events(name, value()?)?),
                 "--clients" => options.libraries = libraries(value()?)?,
@@ -123,6 +128,13 @@ impl Options {
         if let Some(events) = &options.events {
             options.setups.iter().try_for_each(|setup| plan::check(setup, events))?;
         }
+        if options.world && (options.endurance || options.events.is_some()) {
+            return Err("--world adds to the seeded events of one day: name its events in --events instead"
+                .to_owned());
+        }
+        if options.world && !options.setups.iter().all(|setup| Event::ReturnCut.applies_to(setup)) {
+            return Err("--world needs a set-up with copy and without mesh".to_owned());
+        }
         if options.endurance {
             let events = options.events.as_deref().unwrap_or_default();
             options.setups.iter().try_for_each(|setup| super::endurance::check(setup, events))?;
@@ -133,7 +145,14 @@ impl Options {
 
     pub(super) fn plan(&self, setup: &Setup, seed: u64) -> Vec<Event> {
         let rounds = (self.length.as_secs() / ROUND.as_secs()).max(1);
-        self.events.clone().unwrap_or_else(|| plan::seeded(setup, seed, rounds))
+        let events = self.events.clone().unwrap_or_else(|| plan::seeded(setup, seed, rounds));
+        if self.world { plan::with_world(&events, seed) } else { events }
+    }
+
+    /// Whether the clusters change past Pointsman.
+    pub(super) fn has_world(&self) -> bool {
+        self.world
+            || self.events.iter().flatten().any(|event| matches!(event, Event::World(_) | Event::ReturnCut))
     }
 }
 
@@ -188,6 +207,8 @@ mod tests {
             ("--endurance --events crash", "hides leaks"),
             ("--endurance --events delete", "repeats the events"),
             ("--endurance --setup control", "measures Pointsman"),
+            ("--world", "needs a set-up with copy"),
+            ("--setup copy --events direct-writer", "event 1, direct-writer,"),
             ("--set slots", "KEY: VALUE"),
             ("--rate", "needs a value"),
         ] {

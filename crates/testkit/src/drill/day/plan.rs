@@ -29,10 +29,28 @@ pub(super) enum Event {
     Roll,
     /// All members are down for `--outage`, and clients have to go on.
     StopEtcd,
+    /// The lost cluster returns without the tails of its files.
+    ReturnCut,
+    World(Change),
+}
+
+/// What happens to a running cluster, past Pointsman.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Change {
+    /// A producer writes to the former active cluster.
+    DirectWriter,
+    /// The standby has a default retention of seconds for a while.
+    ShortDefault,
+    /// The records of a topic are deleted on the standby.
+    TrimCopy,
+    /// That topic is deleted there.
+    DeleteCopy,
+    /// The active cluster has a low fetch quota for a while.
+    Quota,
 }
 
 /// Each event with its name, and how often a round has it. Each loss brings its own return.
-const EVENTS: [(Event, &str, usize); 18] = [
+const EVENTS: [(Event, &str, usize); 24] = [
     (Event::Switch(0), "switch", 2),
     (Event::Switch(1), "switch-b", 1),
     (Event::Lose(0), "lose", 1),
@@ -51,15 +69,23 @@ const EVENTS: [(Event, &str, usize); 18] = [
     (Event::LoseEtcd, "lose-etcd", 1),
     (Event::Roll, "roll", 0),
     (Event::StopEtcd, "etcd", 0),
+    (Event::ReturnCut, "return-cut", 0),
+    (Event::World(Change::DirectWriter), "direct-writer", 0),
+    (Event::World(Change::ShortDefault), "short-default", 0),
+    (Event::World(Change::TrimCopy), "trim-copy", 0),
+    (Event::World(Change::DeleteCopy), "delete-copy", 0),
+    (Event::World(Change::Quota), "quota", 0),
 ];
 
 #[derive(Clone, Copy, Default)]
 struct State {
     is_lost: bool,
     is_deleted: bool,
+    /// Both clusters of the first chain have been active.
+    has_moved: bool,
 }
 
-/// Each round has every event that the set-up allows, except `roll` and `etcd`.
+/// Each round has every event that the set-up allows, except `roll`, `etcd` and those of the [world](with_world).
 pub(super) fn seeded(setup: &Setup, seed: u64, rounds: u64) -> Vec<Event> {
     let (mut rng, mut state, mut plan) = (Rng::new(seed), State::default(), Vec::new());
     for _ in 0..rounds {
@@ -79,6 +105,20 @@ pub(super) fn seeded(setup: &Setup, seed: u64, rounds: u64) -> Vec<Event> {
     plan
 }
 
+/// Cuts the files of each lost cluster, and adds each change at a seeded place.
+pub(super) fn with_world(plan: &[Event], seed: u64) -> Vec<Event> {
+    let cut = |event: &Event| if *event == Event::Return { Event::ReturnCut } else { *event };
+    let (mut rng, mut plan) = (Rng::new(seed), Vec::from_iter(plan.iter().map(cut)));
+    for (change, ..) in EVENTS.into_iter().filter(|(event, ..)| matches!(event, Event::World(_))) {
+        let fits = |at: &usize| {
+            plan[..*at].iter().copied().chain([change]).try_fold(State::default(), State::after).is_some()
+        };
+        let places = Vec::from_iter((0..=plan.len()).filter(fits));
+        plan.insert(places[rng.below(places.len())], change);
+    }
+    plan
+}
+
 /// Checks a list that was given with `--events`.
 pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
     let mut state = State::default();
@@ -90,7 +130,7 @@ pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
         state = state.after(*event).ok_or_else(|| {
             format!(
                 "--events: event {number}, {name}, is not possible there. Between lose and return only Pointsman and etcd \
-                 can fail or restart, and delete and create take turns"
+                 can fail or restart, delete and create take turns, and direct-writer needs an earlier switch"
             )
         })?;
     }
@@ -103,12 +143,14 @@ impl State {
         match event {
             Event::Restart | Event::Crash | Event::Takeover | Event::Roll => Some(self),
             Event::KillLeader | Event::PauseInstance | Event::LoseEtcd => Some(self),
-            Event::Return => self.is_lost.then_some(Self { is_lost: false, ..self }),
+            Event::Return | Event::ReturnCut => self.is_lost.then_some(Self { is_lost: false, ..self }),
             _ if self.is_lost => None,
             Event::Lose(_) => Some(Self { is_lost: true, ..self }),
             Event::Delete => (!self.is_deleted).then_some(Self { is_deleted: true, ..self }),
             Event::Create => self.is_deleted.then_some(Self { is_deleted: false, ..self }),
             Event::Grow => (!self.is_deleted).then_some(self),
+            Event::Switch(0) => Some(Self { has_moved: true, ..self }),
+            Event::World(change) => (self.has_moved || change != Change::DirectWriter).then_some(self),
             Event::Switch(_) | Event::Migrate | Event::Reset | Event::StopEtcd => Some(self),
         }
     }
@@ -122,7 +164,7 @@ impl Event {
     /// Its share of the day's length. An outage has to last until clients work on the standby.
     pub(super) fn weight(self) -> u32 {
         match self {
-            Self::Lose(_) | Self::Return => 4,
+            Self::Lose(_) | Self::Return | Self::ReturnCut => 4,
             Self::Delete | Self::Create | Self::Grow => 1,
             _ => 2,
         }
@@ -132,11 +174,12 @@ impl Event {
         matches!(self, Self::Restart | Self::Crash | Self::Takeover | Self::KillLeader | Self::Roll)
     }
 
-    fn applies_to(self, setup: &Setup) -> bool {
+    pub(super) fn applies_to(self, setup: &Setup) -> bool {
         match self {
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
             Self::Switch(0) | Self::Restart | Self::Crash | Self::Takeover | Self::Reset => !setup.is_control,
             Self::Switch(_) | Self::Lose(_) | Self::Migrate => setup.is_mesh,
+            Self::ReturnCut | Self::World(_) => setup.is_replicated && !setup.is_mesh,
             Self::KillLeader | Self::PauseInstance | Self::LoseEtcd | Self::Roll | Self::StopEtcd => {
                 setup.is_fleet
             }
@@ -157,6 +200,16 @@ impl FromStr for Event {
 mod tests {
     use super::*;
     use std::collections::HashSet;
+
+    #[test]
+    fn the_world_adds_each_change_at_a_possible_place() {
+        let setup = "copy+peers".parse().unwrap();
+        for seed in 0..200 {
+            let usual = seeded(&setup, seed, 1);
+            let plan = with_world(&usual, seed);
+            assert_eq!((check(&setup, &plan), plan.len()), (Ok(()), usual.len() + 5), "{seed}");
+        }
+    }
 
     #[test]
     fn every_seed_gives_a_possible_order_of_every_kind_of_event() {

@@ -2,6 +2,7 @@
 
 mod evidence;
 mod rounds;
+mod world;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -62,6 +63,8 @@ struct Lost {
     index: usize,
     /// From the loss until the standby was active.
     failover: Range<Duration>,
+    /// Its files have lost their tails, and with them perhaps the only copy of records.
+    is_cut: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -164,6 +167,7 @@ impl<'a> Play<'a> {
         self.start(Java, PRICES, &[Role::Assign])?;
         self.applications.close(|_| true)?;
         self.stage.wait_serving().and(following)?;
+        self.observe_until_ready()?;
         self.note_copies(self.standbys()?, self.journal.clock.now())
     }
 
@@ -180,6 +184,8 @@ impl<'a> Play<'a> {
                 self.start(Java, ORDERS, &[Role::Group])?;
                 self.stage.wait_complete()
             }
+            Event::ReturnCut => self.return_cut(),
+            Event::World(change) => self.change(change),
             Event::Restart => self.restart(Process::terminate, Duration::ZERO),
             Event::Crash => self.restart(Process::kill, Duration::ZERO),
             Event::Takeover => self.instance().take_over(),
@@ -260,6 +266,7 @@ impl<'a> Play<'a> {
     fn lose(&mut self, chain: usize) -> Result<(), String> {
         let active = self.stage.active(chain)?;
         self.stage.wait_following()?;
+        self.observe_until_ready()?;
         if self.setup.is_replicated {
             sleep(CALM);
         }
@@ -273,7 +280,8 @@ impl<'a> Play<'a> {
         let name = self.stage.chains[chain][active].name().to_owned();
         self.journal.note(&format!("{name} is down"));
         let moved = self.note_copies(standbys, now).and(self.stage.wait_failover(&name));
-        self.lost = Some(Lost { chain, index: active, failover: now..self.journal.clock.now() });
+        self.lost =
+            Some(Lost { chain, index: active, failover: now..self.journal.clock.now(), is_cut: false });
         moved?;
         self.start(Java, PRICES, &[Role::Assign])?;
         self.start(Java, ORDERS, &[Role::Assign, Role::Group])?;
@@ -287,8 +295,8 @@ impl<'a> Play<'a> {
 
     /// Starts the lost cluster, if there is one.
     fn bring_back(&mut self) -> Result<(), String> {
-        let Some(Lost { chain, index, failover }) = self.lost.take() else { return Ok(()) };
-        let (since, loss) = (failover.start, Loss { until: self.journal.clock.now(), is_final: false });
+        let Some(Lost { chain, index, failover, is_cut }) = self.lost.take() else { return Ok(()) };
+        let (since, loss) = (failover.start, Loss { until: self.journal.clock.now(), is_final: is_cut });
         if !self.setup.is_control {
             self.note(promises::Event::Failover, Some(chain), failover, Some(loss));
         }

@@ -25,6 +25,7 @@ const INSTANCES: u8 = 3;
 const SCRAM: Method = Method::sasl_ssl(Mechanism::Scram512);
 const PLAIN: Method = Method::sasl_ssl(Mechanism::Plain);
 const FREQUENT_CLEANING: (&str, &str) = ("log.cleaner.backoff.ms", "5000");
+const FREQUENT_RETENTION: (&str, &str) = ("log.retention.check.interval.ms", "1000");
 /// Without `--endurance`: a killed broker may register again sooner. With many commits it would then still be loading its groups for its former
 /// epoch, and Kafka 4.3 takes the end of that load for the end of the next one.
 const QUICK_RETURNS: [(&str, &str); 2] =
@@ -72,7 +73,10 @@ impl<'a> Stage<'a> {
         let files = setup.is_secure.then(|| Files::make(&binary, &journal.dir.join("files"))).transpose()?;
         let properties = if options.endurance { LASTING_DELETIONS } else { QUICK_RETURNS };
         let spawn = |name: &&str| {
-            let properties = properties.into_iter().chain([FREQUENT_CLEANING]);
+            let properties = properties
+                .into_iter()
+                .chain([FREQUENT_CLEANING])
+                .chain(options.has_world().then_some(FREQUENT_RETENTION));
             let mut spec = ClusterSpec {
                 properties: properties.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
                 methods: files.iter().map(|_| method(name)).collect(),

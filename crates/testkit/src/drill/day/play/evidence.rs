@@ -16,7 +16,8 @@ impl Play<'_> {
             if self.setup.has_peers { promises::Event::Instance } else { promises::Event::LoneInstance };
         let (promised, chain) = match event {
             Event::Switch(chain) => (promises::Event::Switch, Some(chain)),
-            Event::Return => (promises::Event::Return, lost),
+            Event::World(change) => (change.promised(), None),
+            Event::Return | Event::ReturnCut => (promises::Event::Return, lost),
             Event::Migrate => (promises::Event::Migration, Some(0)),
             Event::Reset => (promises::Event::Reset, Some(0)),
             Event::Restart | Event::Crash | Event::Takeover | Event::Roll => (instance, None),
