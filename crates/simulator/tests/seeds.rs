@@ -73,6 +73,8 @@ fn rare_coincidences_have_no_violation() {
         "drain-after-cut-connections",
         "write-after-a-switch",
         "restart-during-a-switch",
+        "former-chain-is-destroyed-twice",
+        "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
     ] {
         simulate(&format!("--case {case} --seeds 0..2"));
@@ -98,8 +100,6 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
-        ("former-chain-is-destroyed-twice", LOST),
-        ("migration-back-to-a-replaced-cluster", "it was created again"),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("commit-resent-after-a-switch", ERROR),
         ("reset-on-crossed-chains", LOST),

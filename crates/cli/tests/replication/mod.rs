@@ -1,5 +1,6 @@
 //! `replication: asynchronous` on clusters of the sandbox. `world.rs` starts them, and `client.rs` reads and writes.
 
+mod adaptations;
 mod amendments;
 pub(crate) mod client;
 mod combinations;
@@ -7,6 +8,8 @@ mod commits;
 mod coordinators;
 mod damage;
 mod fleet;
+mod former_chains;
+mod identity;
 mod idle_ends;
 mod late;
 mod migrated_tables;

@@ -11,7 +11,7 @@ use crate::kafka::{
     },
 };
 use pointsman_core::{
-    cluster::topology::{Topology, is_internal},
+    cluster::topology::{Topology, is_cluster_local},
     config::{ChainConfig, ClusterConfig, Replication, VirtualClusterConfig},
     limits::COPY_PLAIN_BATCH,
     log::copy::{Fetched, Run},
@@ -47,7 +47,9 @@ pub fn copied_topics(of: &VirtualClusterConfig, chain: &ChainConfig) -> impl Fn(
     let index = |chain: &ChainConfig| ChainIndex(chains.iter().position(|known| known == chain).unwrap_or(0));
     let (routes, own) = (of.route_table(index), index(chain));
     let is_on = chain.clusters.len() > 1 && of.replication_of(&chain.clusters) == Replication::Asynchronous;
-    move |topic: &str| is_on && !is_internal(topic) && routes.leads_to(topic, own) && !of.copy.excludes(topic)
+    move |topic: &str| {
+        is_on && !is_cluster_local(topic) && routes.leads_to(topic, own) && !of.copy.excludes(topic)
+    }
 }
 
 /// Checks the clusters of a chain, in order of preference.

@@ -103,7 +103,7 @@ impl Side<'_> {
         self.memory.settings.answers().filter(|(topic, _)| !coordinators::is_log(topic))
     }
 
-    fn setting(&self, topic: &str, key: &str) -> Option<&str> {
+    pub(super) fn setting(&self, topic: &str, key: &str) -> Option<&str> {
         self.memory.settings.answer(topic)?.as_ref()?.get(key).map(String::as_str)
     }
 
@@ -186,7 +186,9 @@ impl Pair<'_> {
             };
             let has_copy = self.scope.copies(topic) || self.scope.replication.is_external();
             let is_compacted_copy = self.scope.copies(topic)
-                && found.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+                && [expected, found]
+                    .iter()
+                    .any(|side| side.get("cleanup.policy").is_some_and(|policy| policy.contains("compact")));
             for difference in settings::differences(expected, found) {
                 let list = match is_harmful(&difference, has_copy, is_compacted_copy) {
                     true if [self.active, self.standby]

@@ -126,6 +126,18 @@ pub(super) const UNUSED_TOPICS: Kind = Kind {
     consequence: "Clients that begin to use these topics fail after a failover.",
     remedy: "Give both clusters these topics with the same number of partitions, or delete them.",
 };
+pub(super) const ORPHANS: Kind = Kind {
+    check: "topics",
+    severity: Warning,
+    consequence: "They return with their records at a switch or a failover.",
+    remedy: "Delete them on the standby. If the active cluster has lost them, switch, and then create them there.",
+};
+pub(super) const RETURNED: Kind = Kind {
+    check: "topics",
+    severity: Blocker,
+    consequence: "Clients can read records that may be meant to be gone, and the cluster that has deleted them gets no copy.",
+    remedy: "Delete them through Pointsman. To keep them, create them on the cluster that lacks them.",
+};
 pub(super) const LEADERLESS: Kind = Kind {
     check: "partitions",
     severity: Blocker,
@@ -341,6 +353,24 @@ pub(super) const CANARY: Kind = Kind {
     severity: Blocker,
     consequence: "That cluster may not serve producers or consumers.",
     remedy: "Read the log of its brokers. Pointsman's user needs Create, Read and Write on the topics __pointsman-*.",
+};
+pub(super) const NOT_COPIED: Kind = Kind {
+    check: "coverage",
+    severity: Warning,
+    consequence: "Clients do not find that data on a standby, and it is lost with its cluster.",
+    remedy: "Make sure that applications can do without it, or take their topics out of copy.exclude.",
+};
+pub(super) const NOT_TIERED: Kind = Kind {
+    check: "coverage",
+    severity: Warning,
+    consequence: "The standby keeps their whole history on the disks of its brokers.",
+    remedy: "Set remote.storage.enable for these topics on the standby, or give it that disk space.",
+};
+pub(super) const FORMER_RECORDS: Kind = Kind {
+    check: "copy",
+    severity: Blocker,
+    consequence: "These records are unreadable during an outage, and lost with their cluster.",
+    remedy: "Wait for the copy; the log says why it has stopped. Or run pointsman migrate retire when nobody needs them.",
 };
 pub(super) const NOT_VISIBLE: Kind = Kind {
     check: "coverage",

@@ -8,6 +8,7 @@ mod clients;
 mod compare;
 mod coordinators;
 mod copy;
+mod coverage;
 mod external;
 mod inspect;
 mod kinds;

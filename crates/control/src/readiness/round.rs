@@ -3,7 +3,7 @@
 use super::{
     canary, clients,
     compare::{Pair, Side},
-    coordinators, external,
+    coordinators, coverage, external,
     inspect::{Inspection, Seen},
     kinds::{FAILED, NOT_VISIBLE},
     scope::{Member, Scope},
@@ -25,7 +25,7 @@ type Inspected = (Option<Seen>, Vec<Finding>);
 
 pub(crate) async fn run(scope: Scope) -> Vec<Finding> {
     if scope.standbys.is_empty() {
-        return Vec::new();
+        return Vec::from_iter(coverage::returned(&scope));
     }
     let (scope, mut asked) = (Arc::new(scope), JoinSet::new());
     let active = Box::pin(inspect(&scope, &scope.active, None)).await;
@@ -77,6 +77,8 @@ fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, In
     let mut memory = scope.active.memory.blocking_lock();
     found.extend(external::lags(scope, &mut memory));
     found.extend(clients::settings(scope));
+    found.extend(coverage::returned(scope));
+    found.extend(seen.iter().flat_map(|seen| coverage::uncopied(scope, &seen.topology)));
     let active = seen.as_ref().map(|seen| Side { member: &scope.active, seen, memory: &memory });
     found.extend(active.iter().flat_map(|active| active.findings(scope)));
     for (at, (seen, own)) in standbys {
@@ -85,7 +87,9 @@ fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, In
         let member = &scope.standbys[at];
         let standby = Side { member, seen, memory: &member.memory.blocking_lock() };
         found.extend(standby.findings(scope));
-        found.extend(Pair { scope, active, standby }.findings());
+        let pair = Pair { scope, active, standby };
+        found.extend(pair.findings());
+        found.extend(coverage::of_standby(&pair));
         found.extend(clients::versions(
             scope,
             &member.config.name,

@@ -6,7 +6,7 @@ use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets, topology::Topology},
     config::{Address, ClusterConfig, CopyConfig, Positions, ReadinessConfig, Replication},
-    log::{ClusterId, Topics},
+    log::{ClusterId, Logs, Topics},
     observe::{metrics::VirtualClusterMetrics, status::Uncopied},
 };
 use pointsman_socket::Dialer;
@@ -27,6 +27,7 @@ pub(crate) struct Scope {
     pub(crate) copy: Arc<CopyConfig>,
     /// With one log: what is stored of its topics.
     pub(crate) topics: Arc<Topics>,
+    pub(crate) logs: Logs,
     /// With MirrorMaker 2: its last measured lags.
     pub(crate) uncopied: Vec<Uncopied>,
     pub(crate) metrics: Option<Arc<VirtualClusterMetrics>>,

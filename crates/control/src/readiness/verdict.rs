@@ -2,6 +2,7 @@
 
 use super::{
     copy,
+    coverage::NEVER_COPIED,
     kinds::{
         BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE, PANIC,
         PENDING, SWITCH, TABLES, UNHEALTHY,
@@ -197,6 +198,9 @@ impl Judged<'_> {
             return format!("If {from} dies now, no cluster takes over, and clients wait.");
         };
         match verdict {
+            Verdict::Ready if self.own.replication == Replication::Asynchronous => {
+                format!("If {from} dies now, clients move to {to}. {} {NEVER_COPIED}", self.records(from, to))
+            }
             Verdict::Ready => format!("If {from} dies now, clients move to {to}. {}", self.records(from, to)),
             Verdict::NotReady => {
                 format!("If {from} dies now, the failover to {to} does not work as it should.")

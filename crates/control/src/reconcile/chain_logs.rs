@@ -1,6 +1,7 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
 mod borrowed;
+mod deletions;
 mod in_sync;
 mod kept;
 mod late;
@@ -437,8 +438,8 @@ impl ChainLogs {
         if self.compared.insert(id, topology.revision) == Some(topology.revision) {
             return false;
         }
+        let mut changed = self.forget_lost_copies(id, &topology);
         self.copiers.lacking.insert(id, self.topics.deleted(id, &topology));
-        let mut changed = false;
         for topic in self.deleted(id, &topology) {
             if !self.is_home(&cluster.name) {
                 changed |= topology.topics.contains_key(&topic) && self.empty_places(&topic, id);
@@ -472,6 +473,10 @@ impl ChainLogs {
             return;
         }
         tracing::warn!(cluster, "topic {topic} was created again: its offsets begin at 0");
+        self.restart(topic, id, generation);
+    }
+
+    fn restart(&mut self, topic: &Arc<str>, id: ClusterId, generation: u64) {
         Arc::make_mut(&mut self.topics).restart(topic, id, generation);
         self.logs.remove(topic);
         self.policies_compared = None;

@@ -3,7 +3,7 @@
 use super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
 use crate::{clock::Clock, watch::replication::HEARTBEATS};
 use pointsman_core::{
-    cluster::{Cluster, topology::is_internal},
+    cluster::Cluster,
     config::Replication,
     log::Log,
     observe::status::{CompactedTopics, TopicNames},
@@ -66,7 +66,7 @@ impl Compacted {
         let tables = policies.iter().flat_map(|of| of.topics(Some(true)));
         tables
             .filter(is_routed)
-            .filter(|topic| !is_internal(topic) && self.lacks_copy(topic))
+            .filter(|topic| !self.replication.ignores(topic) && self.lacks_copy(topic))
             .cloned()
             .collect()
     }

@@ -108,6 +108,8 @@ impl Handover {
             | Fact::GroupBlocked(_)
             | Fact::TopicReplaced(..)
             | Fact::Deleted(..)
+            | Fact::TopicDeleted(..)
+            | Fact::TopicGrown(..)
             | Fact::CopyWaits(..)
             | Fact::CommitsCopied(..)
             | Fact::Overdue(..)

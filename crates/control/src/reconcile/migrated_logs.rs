@@ -30,6 +30,7 @@ pub(super) fn exchange(virtual_clusters: &mut [VirtualCluster], chains: &mut [Ch
         }
         for (index, chain) in chains.iter_mut().filter(|chain| chain.is_of(&of.config.name)).enumerate() {
             if let Some(logs) = &mut chain.one_log {
+                logs.copiers.former.clear();
                 logs.borrow(&of.placements, holder(index));
                 logs.end_departed_copies();
             }

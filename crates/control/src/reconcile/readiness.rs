@@ -8,11 +8,7 @@ use crate::readiness::{
     store,
     verdict::{ChainEvidence, Evidence},
 };
-use pointsman_core::{
-    Now,
-    cluster::{health::BrokerState, topology::is_internal},
-    config::StateConfig,
-};
+use pointsman_core::{Now, cluster::health::BrokerState, config::StateConfig};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Mutex;
 
@@ -63,7 +59,7 @@ impl Reconciler {
                 is_automatic: chain.rules.automatic,
                 is_passthrough: chain.passthrough.is_some(),
                 has_topics: active.is_some_and(|of| {
-                    of.shared.topology.load().topics.keys().any(|topic| !is_internal(topic))
+                    of.shared.topology.load().topics.keys().any(|topic| !chain.replication.ignores(topic))
                 }),
                 watched: watched.map_or(Duration::ZERO, |of| now.saturating_sub(of.since)),
                 round: watched.and_then(|of| of.rounds.last()),
@@ -99,7 +95,7 @@ impl Reconciler {
             ))
         });
         let active = members.next()??;
-        let served = Arc::new(self.served_by(chain));
+        let (served, replication) = (Arc::new(self.served_by(chain)), chain.replication);
         let (routed, ends, groups) =
             (served.clone(), active.shared.ends.clone(), chain.handover.groups.clone());
         Some(Scope {
@@ -113,9 +109,10 @@ impl Reconciler {
             positions: chain.positions,
             copy: chain.copy.clone(),
             topics: chain.one_log.as_ref().map(|logs| logs.topics.clone()).unwrap_or_default(),
+            logs: chain.one_log.as_ref().map(|logs| logs.logs().clone()).unwrap_or_default(),
             uncopied: chain.one_log.as_ref().map(|logs| logs.uncopied.borrow().clone()).unwrap_or_default(),
             metrics: self.around.metrics.iter().find(|(name, _)| *name == of.name).map(|(_, of)| of.clone()),
-            serves: Box::new(move |topic| !is_internal(topic) && routed.has(topic)),
+            serves: Box::new(move |topic| !replication.ignores(topic) && routed.has(topic)),
             differences: Box::new(move |topologies| differences(topologies, &ends, &served, &groups)),
         })
     }

@@ -11,7 +11,7 @@ use crate::{
 use pointsman_core::{
     cluster::{
         LogEndOffsets,
-        topology::{TopicDifference, Topology, compare_topics},
+        topology::{TopicDifference, Topology, compare_topics_beside, is_cluster_local, is_internal},
     },
     failover::Command,
     groups::Groups,
@@ -26,6 +26,9 @@ const RESETS: &str = "consumers with auto.offset.reset=latest, the default of mo
 /// Warning before a planned switch to a copy that has not caught up.
 const BEHIND: &str = "the copy has not caught up: producers wait for it, and the switch is cancelled if that takes longer than \
                       failover.catch_up";
+/// Warning before a switch to a standby with orphans.
+const ORPHANS: &str =
+    "topics that were deleted on the active cluster return with their copies; pointsman readiness names them";
 
 impl Reconciler {
     /// Checks whether a switch is possible now. Returns a closure that finds out its consequences.
@@ -68,6 +71,10 @@ impl Reconciler {
                     differences([&from.topology.load(), &to.topology.load()], &from.ends, &served, &groups)
                 })
                 .unwrap_or_default();
+            let has_orphans = one_log
+                .as_ref()
+                .is_some_and(|logs| logs.topics.orphans().any(|(_, by)| by == logs.clusters.home));
+            let notes = [(resets, RESETS), (is_behind, BEHIND), (has_orphans && standby.is_some(), ORPHANS)];
             let unread = active.map(|c| match &one_log {
                 Some(logs) => {
                     groups.unread(&c.name, &c.ends.all(), Some(&logs.first_unread(logs.clusters.home)))
@@ -91,7 +98,7 @@ impl Reconciler {
                 open_transactions,
                 instances_behind,
                 instances_silent: Vec::new(),
-                notes: resets.then_some(RESETS).into_iter().chain(is_behind.then_some(BEHIND)).collect(),
+                notes: notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect(),
             }
         };
         let (generation, from) = (chain.machine.since(), chain.machine.active().cloned());
@@ -136,7 +143,9 @@ pub(super) fn differences(
     served: &Served,
     groups: &Groups,
 ) -> Vec<Difference> {
-    let mut found = compare_topics(topology, to);
+    let is_ignored: fn(&str) -> bool =
+        if matches!(served, Served::Copied { .. }) { is_cluster_local } else { is_internal };
+    let mut found = compare_topics_beside(topology, to, is_ignored);
     found.retain(|difference| served.needs_operator(difference));
     if found.is_empty() {
         return Vec::new();

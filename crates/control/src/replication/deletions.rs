@@ -7,12 +7,15 @@ use super::{
 use crate::kafka::Log;
 use pointsman_core::{
     Now,
+    limits::COPY_DELETION_WAIT,
     log::{Deletion, Rule},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// The same while a client may wait for a deletion.
+const SHORT_INTERVAL: Duration = Duration::from_millis(50);
 /// A topic that keeps its copy for so long after a deletion is a new one of that name.
 const NOTICED_WITHIN: Duration = Duration::from_secs(30);
 /// The pause after a deletion that a cluster has refused.
@@ -27,8 +30,14 @@ struct Deleter {
 pub(super) async fn run(link: Arc<Link>) {
     // By topic and generation: when a deletion was first tried, and when it is tried next.
     let mut times = BTreeMap::<(Arc<str>, u64), [Now; 2]>::new();
+    let mut views = link.around.view.clone();
     loop {
-        sleep(INTERVAL).await;
+        if times.is_empty() {
+            drop(views.wait_for(|view| view.topics.deletions.contains_key(&link.target.id)).await);
+        }
+        let is_old =
+            !times.is_empty() && times.values().all(|[first, _]| *first + COPY_DELETION_WAIT < link.now());
+        sleep(if is_old || !link.is_up() { INTERVAL } else { SHORT_INTERVAL }).await;
         let (view, before, mut done) = (link.view(), std::mem::take(&mut times), BTreeMap::new());
         let Some(due) =
             view.topics.deletions.get(&link.target.id).filter(|_| view.share.leads && link.is_up())

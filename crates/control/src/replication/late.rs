@@ -184,7 +184,10 @@ impl Deliverer {
             {
                 return Err(Fault::Transient("the topic was created again".into()));
             }
-            side.part(side.ask(admin.produce(&[(log.clone(), batch)], ACKS_MS)).await?.remove(log))?;
+            link.late_answer(
+                &log.0,
+                side.ask(admin.produce(&[(log.clone(), batch)], ACKS_MS)).await?.remove(log),
+            )?;
         }
         if let count @ 1.. = records.count() {
             tracing::info!(

@@ -98,6 +98,7 @@ pub(crate) struct View {
     pub(crate) left_ms: Vec<(ClusterId, u64)>,
     /// Whether a topic is to be copied.
     pub(crate) wants: Arc<dyn Fn(&str) -> bool + Send + Sync>,
+    pub(crate) copy: Arc<pointsman_core::config::CopyConfig>,
     /// Bytes per second for each standby.
     pub(crate) rate: Option<NonZero<u64>>,
     pub(crate) synchronous: Option<Arc<Synchronous>>,
@@ -394,7 +395,11 @@ impl Link {
         let id = |side: &Side| {
             let topology = side.cluster.topology.load();
             let is_replaced = self.around.view.borrow().topics.is_replaced(side.id, topic, &topology);
-            topology.topics.get(topic).filter(|_| !is_replaced).map(|of| of.id)
+            topology
+                .topics
+                .get(topic)
+                .filter(|_| !is_replaced)
+                .map(|of| self.around.view.borrow().topics.identity(of))
         };
         Some([id(&self.source)?, id(&self.target)?])
     }

@@ -7,7 +7,9 @@
 //! | `late.rs` | delivers the records that a failover has left on the standby |
 //! | `commits.rs` | copies committed offsets |
 //! | `deletions.rs` | repeats the deletions of clients |
+//! | `former.rs` | copies what migrated topics have left on the chain to a cluster that lacks it |
 //! | `lag.rs` | says how far the copy is |
+//! | `listing.rs` | finds the newest topics at a planned switch |
 //! | `ends.rs` | finds out where it has ended |
 //! | `supervisor.rs` | ends all of them if one panics |
 //! | `synchronous/` | serves the answers that wait for the copy |
@@ -18,10 +20,12 @@ mod brokers;
 mod commits;
 mod deletions;
 mod ends;
+mod former;
 mod lag;
 mod lane;
 mod late;
 mod link;
+mod listing;
 mod refusals;
 mod share;
 pub(crate) mod standby;
@@ -64,6 +68,7 @@ impl Copier {
         tasks.spawn(Box::pin(late::run(link.clone())));
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
+        tasks.spawn(Box::pin(former::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);
@@ -146,7 +151,7 @@ impl Copier {
         &self,
         patience: Duration,
     ) -> impl Future<Output = Result<(), String>> + Send + use<> {
-        lag::caught_up(self.0.clone(), patience)
+        listing::caught_up(self.0.clone(), patience)
     }
 
     /// Ends the copy when its writes are answered. `elsewhere`: what other instances have in use on the standby, if that is known.

@@ -1,5 +1,7 @@
 //! The topics whose history a standby has refused. This is not stored: a new copier meets the same refusal, or no longer needs it.
 
+use super::link::{Fault, Link};
+use crate::kafka::CallError;
 use pointsman_core::{
     Now,
     limits::COPY_READY_LAG,
@@ -7,7 +9,7 @@ use pointsman_core::{
     observe::replication::{CopyState, TopicCopy},
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -16,7 +18,10 @@ use std::{
 const ADAPTED_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
-pub(super) struct Refusals(Mutex<BTreeMap<Arc<str>, Refusal>>);
+pub(super) struct Refusals {
+    batches: Mutex<BTreeMap<Arc<str>, Refusal>>,
+    unrestrained: Mutex<BTreeSet<Arc<str>>>,
+}
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Refusal {
@@ -32,9 +37,13 @@ impl Refusals {
 
     /// Notes the error code of a batch of so many bytes. Returns whether other settings may yet help; `None`: no setting causes it.
     pub(super) fn note(&self, topic: &Arc<str>, code: i16, bytes: usize, now: Now) -> Option<bool> {
+        self.add(topic, |refused| refused.with(code, bytes), now)
+    }
+
+    fn add(&self, topic: &Arc<str>, with: impl FnOnce(Refused) -> Option<Refused>, now: Now) -> Option<bool> {
         let mut all = self.all();
         let before = all.get(topic).copied().unwrap_or_default();
-        let refused = before.refused.with(code, bytes)?;
+        let refused = with(before.refused)?;
         let at = if refused == before.refused { before.at } else { now };
         all.insert(topic.clone(), Refusal { refused, at });
         Some(now < at + ADAPTED_WITHIN)
@@ -45,6 +54,9 @@ impl Refusals {
         let is_behind = |copy: &TopicCopy| {
             copy.state != CopyState::Following || copy.lag_seconds >= COPY_READY_LAG.as_secs()
         };
+        self.unrestrained().retain(|topic| {
+            copies.is_empty() || copies.binary_search_by(|copy| copy.topic.cmp(topic)).is_ok()
+        });
         self.all().retain(|topic, refusal| {
             now < refusal.at + ADAPTED_WITHIN + COPY_READY_LAG
                 || copies
@@ -53,7 +65,28 @@ impl Refusals {
         });
     }
 
+    /// The tables whose compaction the standby refuses to delay.
+    pub(super) fn unrestrained(&self) -> MutexGuard<'_, BTreeSet<Arc<str>>> {
+        self.unrestrained.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn all(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Refusal>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.batches.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Link {
+    /// Takes the answer of the active cluster to late records.
+    pub(super) fn late_answer(
+        &self,
+        topic: &Arc<str>,
+        answer: Option<Result<i64, CallError>>,
+    ) -> Result<i64, Fault> {
+        if let Some(Err(CallError::Code { code, .. })) = &answer
+            && self.refusals.add(topic, |refused| refused.with_late(*code), self.now()) == Some(true)
+        {
+            return Err(self.source.transient("the topic's settings are being adapted to its late records"));
+        }
+        self.source.part(answer)
     }
 }

@@ -12,7 +12,8 @@ use pointsman_core::{
     log::{
         self,
         settings::{
-            CLEANUP_POLICY, Decision, Ledger, Observed, RETENTION_BYTES, RETENTION_MS, Refused, decide,
+            CLEANUP_POLICY, Decision, Ledger, Observed, RETENTION_BYTES, RETENTION_MS, Refused,
+            TIMESTAMP_TYPE, Verdicts, decide, is_vital,
         },
     },
 };
@@ -72,9 +73,11 @@ struct Pass {
 impl Reach {
     /// For a topic whose copy is not about to begin.
     pub(super) fn of(link: &Link, topic: &str) -> Self {
-        let has_places = |log: &log::Log| log.places(link.target.id).is_some();
-        let is_copy = link.around.view.borrow().logs.of(topic).unwrap_or_default().iter().any(has_places);
-        if is_copy && link.is_up() && link.topic_ids(topic).is_some() { Self::Both } else { Self::Active }
+        if has_places(link, topic) && link.is_up() && link.topic_ids(topic).is_some() {
+            Self::Both
+        } else {
+            Self::Active
+        }
     }
 }
 
@@ -83,7 +86,7 @@ impl Topics {
         Self::between(link, &link.source, &link.target)
     }
 
-    fn between(link: &Arc<Link>, source: &Side, target: &Side) -> Self {
+    pub(super) fn between(link: &Arc<Link>, source: &Side, target: &Side) -> Self {
         Self { link: link.clone(), source: Brokers::new(source), target: Brokers::new(target) }
     }
 
@@ -103,6 +106,12 @@ impl Topics {
             return side.ask(admin.grow(topic, wanted, false)).await;
         }
         let stored = self.link.view().topics;
+        if stored.orphaned_by(topic) == Some(self.target.side.id) {
+            return Err(Fault::Lasting(format!(
+                "the topic was deleted on {}: delete it through Pointsman, or create it there to keep it",
+                self.target.side.cluster.name
+            )));
+        }
         let source = observe::topics(&mut self.source, from_ref(topic), &stored).await.take(topic)?;
         let ledger = decide(ledger(&stored, topic)?.as_ref(), &source, None, Refused::default()).ledger;
         write::create(&mut self.target, topic, [wanted, source.replicas], &ledger).await
@@ -156,11 +165,25 @@ impl Topics {
         for (topic, reach) in topics {
             let outcome = async {
                 let (before, active) = (ledger(&stored, topic)?, sources.take(topic)?);
-                let standby = (*reach == Reach::Both).then(|| targets.take(topic)).transpose()?;
+                let mut standby = (*reach == Reach::Both).then(|| targets.take(topic)).transpose()?;
+                standby.iter_mut().for_each(|standby| standby.takes_copies = has_places(&self.link, topic));
                 let decision = self.decide(topic, before.as_ref(), &active, standby.clone()).await?;
-                self.carry_out(topic, before, &decision, pass).await?;
-                let unapplied =
-                    standby.and_then(|standby| decision.unapplied(&active, &standby, &decision.standby));
+                let is_due = self.prepare(topic, before, &decision, pass).await?;
+                let Some(standby) = standby else { return Ok(Settings::new(&active, &decision, None)) };
+                let mut written = decision.standby.clone();
+                let outcome = if is_due {
+                    self.write(topic, &decision.restraints(&standby), &mut written).await
+                } else {
+                    Ok(())
+                };
+                let unapplied = decision.unapplied(&active, &standby, &written);
+                match outcome {
+                    // A copy that has begun goes on, and its verdict names the setting.
+                    Err(Fault::Lasting(_))
+                        if standby.takes_copies
+                            && written.outcome(&standby, TIMESTAMP_TYPE) != Some("LogAppendTime") => {}
+                    outcome => outcome?,
+                }
                 Ok(Settings::new(&active, &decision, unapplied))
             };
             let outcome = outcome.await;
@@ -176,24 +199,32 @@ impl Topics {
         active: &Observed,
         standby: Option<Observed>,
     ) -> Result<Decision, Fault> {
-        let refused = self.link.refusals.of(topic).refused;
-        let decision = decide(ledger, active, standby.as_ref(), refused);
+        let mut refused = self.link.refusals.of(topic).refused;
+        let mut decision = decide(ledger, active, standby.as_ref(), refused);
+        if standby.as_ref().is_some_and(|standby| decision.restraints(standby).0.is_empty()) {
+            self.link.refusals.unrestrained().remove(topic);
+        } else if self.link.refusals.unrestrained().contains(topic) {
+            refused = refused.uncompacted();
+            decision = decide(ledger, active, standby.as_ref(), refused);
+        }
         let Some(mut standby) = standby.filter(|_| decision.standby.withholds()) else { return Ok(decision) };
         standby.is_empty = observe::is_empty(&mut self.target, topic).await?;
         Ok(decide(ledger, active, Some(&standby), refused))
     }
 
+    /// Stores the ledger or changes the active cluster. Returns whether the standby may get all its verdicts now.
+    ///
     /// Only the leader stores and adapts. In a fleet without etcd, its deputy still gives the standby what users set.
-    async fn carry_out(
+    async fn prepare(
         &mut self,
         topic: &Arc<str>,
         before: Option<Ledger>,
         Decision { ledger, active, standby, harmless }: &Decision,
         pass: &mut Pass,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let view = self.link.view();
         if !view.share.has_commits() || !(self.link.around.has_permit)() {
-            return Ok(());
+            return Ok(false);
         }
         let needs_ledger = standby.adapts() || !active.writes().is_empty();
         if view.share.leads && (before.as_ref() != Some(ledger) || (needs_ledger && !view.has_stored_ledgers))
@@ -208,9 +239,31 @@ impl Topics {
             // The copy does not depend on it, and the next comparison retries it.
             drop(write::alter(&mut self.source, topic, active).await);
         } else if standby.adapts() {
-            return write::alter(&mut self.target, topic, harmless).await;
+            return write::alter(&mut self.target, topic, harmless).await.map(|()| false);
         }
-        write::alter(&mut self.target, topic, standby).await
+        Ok(true)
+    }
+
+    /// Gives the standby its verdicts, and takes out those that it refuses.
+    async fn write(
+        &mut self,
+        topic: &Arc<str>,
+        restraints: &Verdicts,
+        verdicts: &mut Verdicts,
+    ) -> Result<(), Fault> {
+        let refused = write::alter_others(&mut self.target, topic, verdicts).await?;
+        verdicts.0.retain(|name, _| !refused.contains(name));
+        if refused.iter().any(|name| restraints.0.contains_key(name))
+            && self.link.refusals.unrestrained().insert(topic.clone())
+        {
+            return Err(self
+                .link
+                .target
+                .transient("it would compact too early, so its cleanup policy is being adapted"));
+        }
+        let outcome = write::alter_vital(&mut self.target, topic, verdicts).await;
+        verdicts.0.retain(|name, _| outcome.is_ok() || !is_vital(name));
+        outcome
     }
 }
 
@@ -227,13 +280,18 @@ impl Settings {
             retention: limit(RETENTION_MS).map(Duration::from_millis),
             is_size_limited: limit(RETENTION_BYTES).is_some(),
             may_lose_records: value("unclean.leader.election.enable") == Some("true"),
-            sets_timestamps: value("message.timestamp.type") == Some("LogAppendTime"),
+            sets_timestamps: value(TIMESTAMP_TYPE) == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")
                 .and_then(|bytes| bytes.parse().ok())
                 .unwrap_or(usize::MAX),
             tombstones: is_table.then(|| Duration::from_millis(tombstones.unwrap_or(u64::MAX))),
         }
     }
+}
+
+fn has_places(link: &Link, topic: &str) -> bool {
+    let view = link.around.view.borrow();
+    view.logs.of(topic).unwrap_or_default().iter().any(|log| log.places(link.target.id).is_some())
 }
 
 fn ledger(stored: &log::Topics, topic: &str) -> Result<Option<Ledger>, Fault> {

@@ -198,6 +198,10 @@ impl Task {
                         let leaderless = |p: &Partition| p.leader < 0;
                         stale.what().all |=
                             observation.topics.iter().any(|t| t.partitions.iter().any(leaderless));
+                        // Nor does any other show that a topic is gone.
+                        let known = self.topology.load();
+                        let listed = topics.iter().filter(|topic| known.topics.contains_key(*topic)).count();
+                        stale.what().all |= observation.topics.len() < listed;
                     }
                 }
                 None => {

@@ -85,6 +85,7 @@ impl Poller {
             clock,
             dialer,
             revision: 0,
+            tracks_all: false,
             brokers: BTreeMap::new(),
             kept: HashMap::new(),
             full_round: None,
@@ -153,6 +154,7 @@ struct Task {
     dialer: Dialer,
     /// Revision of the topology that `brokers` belongs to.
     revision: u64,
+    tracks_all: bool,
     brokers: BTreeMap<NodeId, Broker>,
     kept: HashMap<NodeId, (Address, Connection)>,
     /// When the last round began and ended, if it has read the ends of all logs.
@@ -230,7 +232,7 @@ impl Task {
     async fn poll_policies(&mut self) {
         let (topology, now) = (self.topology.load(), self.clock.now());
         let Some(node) = self.kept.keys().next().copied() else { return };
-        let wanted = self.policies.wanted(&topology, now);
+        let wanted = self.policies.wanted((&topology, &self.ends), now);
         let Some((address, mut connection)) = self.kept.remove(&node) else { return };
         let poll = self.policies.poll(&mut connection, &wanted, (&topology, &self.ends), now);
         match timeout(OFFSETS_INTERVAL, poll).await {
@@ -243,11 +245,13 @@ impl Task {
     /// Adopts a new topology.
     fn refresh(&mut self) {
         let topology = self.topology.load();
-        if topology.revision == self.revision {
+        let has_same_scope =
+            std::mem::replace(&mut self.tracks_all, self.ends.tracks_all()) == self.tracks_all;
+        if topology.revision == self.revision && has_same_scope {
             return;
         }
         (self.revision, self.steady_rounds) = (topology.revision, VecDeque::new());
-        let mut led = led(&topology);
+        let mut led = led(&topology, &self.ends);
         let before = std::mem::take(&mut self.brokers);
         for (node, broker) in topology.brokers.iter().filter(|(_, b)| b.listed) {
             let Some(logs) = led.remove(node) else { continue };
@@ -324,9 +328,9 @@ impl Task {
 }
 
 /// The partitions by their leader, without internal topics.
-fn led(topology: &Topology) -> BTreeMap<NodeId, Vec<Log>> {
+fn led(topology: &Topology, ends: &LogEndOffsets) -> BTreeMap<NodeId, Vec<Log>> {
     let mut led: BTreeMap<NodeId, Vec<Log>> = BTreeMap::new();
-    for topic in topology.topics.values().filter(|t| !t.name.starts_with("__")) {
+    for topic in topology.topics.values().filter(|t| ends.tracks(&t.name)) {
         for (index, partition) in (0_i32..).zip(&topic.partitions).filter(|(_, p)| p.leader >= 0) {
             led.entry(partition.leader).or_default().push((topic.name.clone(), index));
         }

@@ -1,6 +1,6 @@
 //! Where the logs of one cluster begin and end, as last polled.
 
-use super::{CleanupPolicies, LogOffsets};
+use super::{CleanupPolicies, LogOffsets, topology::is_cluster_local};
 use crate::{Now, limits};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -17,11 +17,27 @@ struct Known {
     starts: LogOffsets,
     polled: Option<Now>,
     policies: Arc<CleanupPolicies>,
+    tracks_all: bool,
 }
 
 impl LogEndOffsets {
     fn known(&self) -> MutexGuard<'_, Known> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the offsets of a topic are polled, so that it can have a log.
+    pub fn tracks(&self, topic: &str) -> bool {
+        !topic.starts_with("__") || (self.tracks_all() && !is_cluster_local(topic))
+    }
+
+    /// Whether that includes the topics of clients that begin with `__`.
+    pub fn tracks_all(&self) -> bool {
+        self.known().tracks_all
+    }
+
+    /// From now on it does.
+    pub fn track_all(&self) {
+        self.known().tracks_all = true;
     }
 
     /// Takes end offsets in. An offset below 0 is none.

@@ -7,12 +7,14 @@
 //! every cluster.
 
 mod cell;
+mod local;
 mod merge;
 #[cfg(test)]
 mod tests;
 
 pub use super::NodeId;
 pub use cell::TopologyCell;
+pub use local::{is_cluster_local, is_mirror_state};
 
 use crate::{Now, cluster::broker_ordinals::BrokerOrdinals, config::Address};
 use rpds::HashTrieMapSync;
@@ -230,7 +232,7 @@ impl std::fmt::Display for TopicDifference {
     }
 }
 
-/// Whether a topic belongs to one cluster alone: those of Kafka itself, and those in which MirrorMaker 2 keeps its state.
+/// Whether a topic is named like those of Kafka or MirrorMaker 2. Pointsman's own replication goes by [`is_cluster_local`] instead.
 pub fn is_internal(topic: &str) -> bool {
     let of_mirror = topic.starts_with("mm2-") && topic.ends_with("internal");
     topic.starts_with("__") || of_mirror || checkpoints_source(topic).is_some()
@@ -245,8 +247,17 @@ pub fn checkpoints_source(topic: &str) -> Option<(&str, &str)> {
 
 /// The topics of `preferred` that `standby` lacks or has with another partition count; internal topics apart.
 pub fn compare_topics(preferred: &Topology, standby: &Topology) -> Vec<TopicDifference> {
+    compare_topics_beside(preferred, standby, is_internal)
+}
+
+/// [`compare_topics`] with another rule for the topics that do not count.
+pub fn compare_topics_beside(
+    preferred: &Topology,
+    standby: &Topology,
+    is_ignored: fn(&str) -> bool,
+) -> Vec<TopicDifference> {
     let mut differences = Vec::new();
-    for (name, topic) in preferred.topics.iter().filter(|(name, _)| !is_internal(name)) {
+    for (name, topic) in preferred.topics.iter().filter(|(name, _)| !is_ignored(name)) {
         let expected = topic.partitions.len();
         match standby.topics.get(name) {
             None => differences.push(TopicDifference::Missing { topic: name.clone() }),

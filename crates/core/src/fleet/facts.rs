@@ -68,6 +68,10 @@ pub enum Fact {
     TopicReplaced(Arc<str>, Arc<str>),
     /// Replication: a client has deleted this of a topic.
     Deleted(Arc<str>, Deletion),
+    /// Replication: a client has deleted a topic of this incarnation on this cluster.
+    TopicDeleted(Arc<str>, u64, u16),
+    /// Replication: the active cluster has a new or larger topic, with so many partitions.
+    TopicGrown(u16, Arc<str>, usize),
     /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
     CopyWaits(ClusterPartition, Option<Box<str>>),
     /// Replication: this standby has the commits from so many seconds ago.
@@ -281,6 +285,8 @@ impl Fact {
             | Self::Failed(((_, name, _), _))
             | Self::Superseded(((_, name, _), _))
             | Self::GroupBlocked(name)
+            | Self::TopicDeleted(name, ..)
+            | Self::TopicGrown(_, name, _)
             | Self::Deleted(name, _) => FACT_BYTES + name.len(),
             Self::Reported(_, key, _) => FACT_BYTES + key_bytes(key),
             Self::Traffic(update) => FACT_BYTES + serde_json::to_vec(update).map_or(0, |text| text.len()),

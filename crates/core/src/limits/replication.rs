@@ -24,6 +24,8 @@ pub const COPY_REQUEST: Duration = Duration::from_secs(15);
 pub const COPY_READY_LAG: Duration = Duration::from_secs(2);
 /// Topics with a deletion that the control plane has not taken yet, which it does each second: at most 30 MB.
 pub const COPY_DELETIONS: usize = 100_000;
+/// Longest wait of the answer to DeleteTopics for the state store and the standbys. Admin clients wait for 30 s or more.
+pub const COPY_DELETION_WAIT: Duration = Duration::from_secs(5);
 
 /// The default of `copy.synchronous.timeout`. An answer waits a quarter longer at most, and the most impatient clients give up after 10 s.
 pub const SYNC_TIMEOUT: Duration = Duration::from_secs(5);

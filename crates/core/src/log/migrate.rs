@@ -2,6 +2,14 @@
 
 use super::{ClusterId, Log, OPEN, Places, Span};
 
+impl Places {
+    /// The whole copy of spans that end at this number.
+    #[must_use]
+    pub fn closed(&self, end: i64) -> Self {
+        Self { spans: self.within(0..end), is_whole: true, ..*self }
+    }
+}
+
 impl Log {
     /// The log whose open span ends at `end`, and that continues on a cluster at offset `real`. `None`: `end` lies before that span.
     pub fn migrated(&self, end: i64, cluster: ClusterId, real: i64) -> Option<Self> {
@@ -14,11 +22,7 @@ impl Log {
         let first = open.number(end);
         spans.extend((end != open.real).then_some(Span { end, ..open }));
         spans.push(Span::open(first, cluster, real));
-        let closed = self
-            .all_places()
-            .iter()
-            .filter(|of| of.is_whole)
-            .map(|of| Places { spans: of.within(0..first), ..*of });
+        let closed = self.all_places().iter().filter(|of| of.is_whole).map(|of| of.closed(first));
         Self::of(spans)?.without_mark().placed(closed.filter(|of| !of.spans.is_empty()).collect())
     }
 
@@ -83,6 +87,12 @@ impl Log {
                 .chain(Some(left).filter(|left| left.spans.iter().all(|span| span.cluster == left.cluster)))
                 .collect(),
         )
+    }
+
+    /// For a topic that has left the chain: whether `holder`, whose log begins at `start`, has records of it and `other` has no copy.
+    pub fn lacks_former_copy(&self, [holder, other]: [ClusterId; 2], start: i64) -> bool {
+        self.places(other).is_none()
+            && self.own_spans().any(|span| span.cluster == holder && span.end > span.real.max(start))
     }
 
     /// The log in which a `replica` replaces the spans of this chain. Those of other chains stay before it.

@@ -67,7 +67,7 @@ pub use chain_switch::{Back, ChainSwitch, Holding};
 pub use clusters::{ClusterId, Clusters, Generation};
 pub use commit::{Commit, JoinAgain, Member};
 pub use copies::NoLog;
-pub use deletions::{DueDeletions, SeenDeletions};
+pub use deletions::{DueDeletions, SeenDeletion, SeenDeletions};
 pub use entry::{Entry, Stamp};
 pub use invariants::BrokenLog;
 pub use logs::Logs;

@@ -1,8 +1,11 @@
 //! Topics that are deleted and created again, which gives their offsets a second meaning.
 
-use super::{ClusterId, Entry, Generation, Log, Logs, settings::Ledger};
+use super::{ClusterId, Deletion, Entry, Generation, Log, Logs, settings::Ledger};
 use crate::{
-    cluster::{CleanupPolicies, LogOffsets, topology::Topology},
+    cluster::{
+        CleanupPolicies, LogOffsets,
+        topology::{Topic, Topology},
+    },
     limits::PASSED_OVER_REPORTED,
 };
 use serde::{Deserialize, Serialize};
@@ -18,6 +21,10 @@ use uuid::Uuid;
 const COMPACTED: ClusterId = ClusterId::RETIRED;
 /// The [`Ledger`] of each copied topic is stored in the same way, as JSON. A release that does not know it keeps it with its topic.
 const LEDGERS: ClusterId = ClusterId(0x7fff);
+/// The same for [`Topics::last_deletion`], as `cluster@generation`.
+const LAST_DELETIONS: ClusterId = ClusterId(0x7ffe);
+/// The same for [`Topics::orphans`].
+const ORPHANS: ClusterId = ClusterId(0x7ffd);
 
 /// Which topic of each cluster the spans refer to, and which topics are compacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,7 +177,7 @@ impl Topics {
     }
 
     /// The id of the topic that the spans and places on a cluster refer to; nil: unknown.
-    pub(crate) fn id(&self, cluster: ClusterId, topic: &str) -> Uuid {
+    pub fn id(&self, cluster: ClusterId, topic: &str) -> Uuid {
         self.ids.get(&cluster).and_then(|ids| Uuid::try_parse(ids.get(topic)?).ok()).unwrap_or_default()
     }
 
@@ -195,8 +202,72 @@ impl Topics {
 
     /// The logs of a topic begin again at 0, on the active cluster.
     pub fn restart(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
-        self.ids.values_mut().for_each(|ids| drop(ids.remove(topic)));
+        self.ids
+            .iter_mut()
+            .filter(|(key, _)| **key != LAST_DELETIONS)
+            .for_each(|(_, ids)| drop(ids.remove(topic)));
         self.restarted.insert(topic.clone(), (cluster, generation));
+    }
+
+    /// On which cluster a client has last deleted a topic of this name through Pointsman, and when that was decided.
+    pub fn last_deletion(&self, topic: &str) -> Option<(ClusterId, Generation)> {
+        let (cluster, generation) = self.ids.get(&LAST_DELETIONS)?.get(topic)?.split_once('@')?;
+        Some((ClusterId(cluster.parse().ok()?), generation.parse().ok()?))
+    }
+
+    /// The generation of that deletion, or 0.
+    pub fn incarnation(&self, topic: &str) -> Generation {
+        self.last_deletion(topic).map_or(0, |(_, generation)| generation)
+    }
+
+    /// Sets [`Topics::last_deletion`].
+    pub fn note_deletion(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
+        self.ids
+            .entry(LAST_DELETIONS)
+            .or_default()
+            .insert(topic.clone(), format!("{}@{generation}", cluster.0));
+        self.set_orphan(topic, None);
+    }
+
+    /// The topics that clients have deleted since an earlier state.
+    pub fn deleted_since(&self, earlier: &Self) -> Vec<Arc<str>> {
+        let all = self.ids.get(&LAST_DELETIONS).into_iter().flat_map(BTreeMap::keys);
+        all.filter(|topic| self.incarnation(topic) > earlier.incarnation(topic)).cloned().collect()
+    }
+
+    /// Tells a topic from former ones of its name. On a cluster without ids it changes only with deletions through Pointsman.
+    #[inline]
+    pub fn identity(&self, topic: &Topic) -> Uuid {
+        topic.real_id().unwrap_or_else(|| Uuid::from_u64_pair(0, self.incarnation(&topic.name)))
+    }
+
+    /// Whether a standby has yet to delete a topic.
+    pub fn awaits_deletion(&self, standby: ClusterId, topic: &str) -> bool {
+        self.deletions
+            .get(&standby)
+            .and_then(|due| due.get(topic))
+            .is_some_and(|due| due.0 == Deletion::Topic)
+    }
+
+    /// The topics whose copy has outlived them, each with the cluster that has deleted or lost it while it was active.
+    pub fn orphans(&self) -> impl Iterator<Item = (&Arc<str>, ClusterId)> {
+        let all = self.ids.get(&ORPHANS).into_iter().flat_map(BTreeMap::keys);
+        all.filter_map(|topic| Some((topic, self.orphaned_by(topic)?)))
+    }
+
+    /// That cluster, for one of the [`Topics::orphans`].
+    pub fn orphaned_by(&self, topic: &str) -> Option<ClusterId> {
+        self.ids.get(&ORPHANS)?.get(topic)?.parse().ok().map(ClusterId)
+    }
+
+    /// Sets [`Topics::orphaned_by`].
+    pub fn set_orphan(&mut self, topic: &Arc<str>, by: Option<ClusterId>) {
+        match by {
+            Some(cluster) => {
+                drop(self.ids.entry(ORPHANS).or_default().insert(topic.clone(), cluster.0.to_string()))
+            }
+            None => self.forget_id(ORPHANS, topic),
+        }
     }
 
     /// Whether standbys may still have the former topic of this name.

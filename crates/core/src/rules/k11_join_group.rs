@@ -28,14 +28,15 @@ pub(crate) fn strip_claims(request: &mut Struct, says: bool) -> bool {
     claimed
 }
 
-/// Whether a joining consumer has positions that one log keeps valid. Topics whose names begin with `__` get no spans. `says`: as for
-/// [`strip_claims`].
-pub(crate) fn has_positions(request: &Struct, says: bool) -> bool {
+/// Whether a joining consumer has positions that one log keeps valid. Topics whose names begin with `__` may have no `logs`.
+/// `says`: as for [`strip_claims`].
+pub(crate) fn has_positions(request: &Struct, says: bool, logs: &crate::log::Logs) -> bool {
+    let has_log = |topic: &[u8]| str::from_utf8(topic).is_ok_and(|topic| logs.of(topic).is_some());
     let mut subscriptions = request.structs("Protocols").filter_map(|protocol| protocol.bytes("Metadata"));
     request.str("ProtocolType") == "consumer"
         && subscriptions.any(|subscription| {
             without_claims(subscription.clone(), says).is_some()
-                && !subscribed_topics(subscription).any(|topic| topic.starts_with(b"__"))
+                && !subscribed_topics(subscription).any(|topic| topic.starts_with(b"__") && !has_log(&topic))
         })
 }
 

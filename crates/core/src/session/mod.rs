@@ -319,7 +319,14 @@ impl Session {
         });
         let branches = self.mesh.iter().flat_map(|mesh| mesh.sessions()).filter_map(Self::deadline);
         let held = self.mesh.as_deref().and_then(Mesh::deadline);
-        let own = [incoming, exchanges.min(), paused, held, self.reconciliation_deadline()];
+        let own = [
+            incoming,
+            exchanges.min(),
+            paused,
+            held,
+            self.reconciliation_deadline(),
+            self.deletion_deadline(),
+        ];
         own.into_iter().flatten().chain(branches).chain(self.awaiting.deadline()).min()
     }
 
@@ -486,6 +493,7 @@ impl Session {
     fn flush(&mut self, now: Now, out: &mut Output) {
         let uncopied = self.first_uncopied(now, out);
         while !self.is_first(uncopied)
+            && !self.holds_deletion(now, out)
             && let Some(mut done) = self.pipeline.pop_complete()
         {
             if let Some(api) = self.api_metrics(done.rule.key.0) {

@@ -106,7 +106,10 @@ fn append(
     let batch = Batch::produced(records, max, timestamps)?;
     if world.spec.validates_records {
         let ahead = setting("message.timestamp.after.max.ms").and_then(|ms| ms.parse().ok());
-        if batch.max_timestamp.saturating_sub(now_ms()) > ahead.unwrap_or(MAX_AHEAD_MS) {
+        let age = setting("message.timestamp.before.max.ms").and_then(|ms| ms.parse().ok());
+        if batch.max_timestamp.saturating_sub(now_ms()) > ahead.unwrap_or(MAX_AHEAD_MS)
+            || now_ms().saturating_sub(batch.max_timestamp) > age.unwrap_or(i64::MAX)
+        {
             return Err(INVALID_TIMESTAMP);
         } else if setting("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
             && batch.lacks_key()

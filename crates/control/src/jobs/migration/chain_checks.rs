@@ -204,6 +204,43 @@ pub(super) fn check_return(target: &Chain, topic: &str) -> Result<(), Stop> {
     Ok(())
 }
 
+/// Fails while a cluster of the target is getting the records that the topic has left there. A part of them would count as new ones.
+pub(super) async fn check_former_copies(
+    run: &Run,
+    (of, to): (&VirtualCluster, ChainIndex),
+    topic: &str,
+) -> Result<(), Stop> {
+    let chain = of.chain(to);
+    let Some(logs) = chain.one_log.as_deref().filter(|logs| {
+        chain.replication == Replication::Asynchronous
+            && logs.topics.has_ledger(topic)
+            && !logs.topics.is_table(topic)
+    }) else {
+        return Ok(());
+    };
+    for (id, mut cluster) in clusters(run, of, to) {
+        let has_it = |chain: &&Chain| chain.clusters.iter().any(|own| own.name == cluster.cluster.name);
+        let is_shared = of.chains.iter().filter(has_it).count() > 1;
+        let lacks = |log: &Log| {
+            log.end_on(id).is_none() && log.places(id).is_none() && log.own_spans().next().is_some()
+        };
+        let all = logs.logs.of(topic).unwrap_or_default();
+        if is_shared || !all.iter().any(lacks) {
+            continue;
+        }
+        let has_begun = |found: Extent| {
+            all.iter().zip(&found.partitions).any(|(log, offsets)| lacks(log) && !offsets.is_empty())
+        };
+        if cluster.extent(topic).await?.map_or(id == logs.clusters.home, has_begun) {
+            return Err(Stop::Failed(format!(
+                "{} has no whole copy of its older records: see `pointsman readiness`",
+                cluster.cluster.name
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether all standbys of the target can take a topic over. What they lack is created, or with `validate_only` checked.
 /// `has_records`: a standby has the topic for another chain, or from MirrorMaker.
 pub(super) async fn prepare_target(
@@ -219,7 +256,7 @@ pub(super) async fn prepare_target(
     let Some(count) = source.extent(topic).await?.map(|from| from.partitions.len()) else {
         return refuse("it does not exist");
     };
-    let (settings, mut is_ready) = (source.settings(topic).await?, true);
+    let (settings, mut is_ready) = (source.wanted_settings(topic).await?, true);
     for (id, mut standby) in standbys(run, of, to) {
         let name = standby.name.clone();
         let Some(found) = standby.extent(topic).await? else {

@@ -197,6 +197,9 @@ impl Cut<'_> {
         self.targets.clear();
         let mut is_ready = true;
         for topic in self.topics {
+            Box::pin(chain_checks::check_former_copies(self.run, (&self.of, self.to), topic))
+                .await
+                .map_err(|stop| stop.of(topic))?;
             self.check(topic, validate_only).await.map_err(|stop| stop.of(topic))?;
             is_ready &=
                 Box::pin(self.check_logs(topic, validate_only)).await.map_err(|stop| stop.of(topic))?;

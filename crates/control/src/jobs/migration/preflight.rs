@@ -28,7 +28,7 @@ pub(super) fn check_names(topics: &Topics, cluster: &str) -> Result<(), Stop> {
 /// Checks a topic where it is.
 pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {
     let extent = transactions::supported_extent(requests, topic).await?;
-    let settings = requests.settings(topic).await?;
+    let settings = requests.wanted_settings(topic).await?;
     for (group, kind) in requests.groups().await? {
         let reads = match &*kind {
             "share" => requests.share_group_reads(&group, topic).await?,

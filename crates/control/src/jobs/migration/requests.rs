@@ -15,7 +15,7 @@ use crate::{
 use pointsman_core::{
     cluster::Cluster,
     log::migration::Extent,
-    snapshot::{Chain, ChainIndex, Term, VirtualCluster, topic_ids::TopicIds},
+    snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc};
@@ -38,6 +38,8 @@ pub(super) struct Requests {
     pub(super) name: Arc<str>,
     /// See [`Extent::chain`].
     chain: Vec<Arc<str>>,
+    /// Only if its chain has a replication.
+    logs: Option<Arc<OneLog>>,
 }
 
 impl Requests {
@@ -54,6 +56,7 @@ impl Requests {
         let clusters = of.chain(chain).one_log.iter().flat_map(|logs| &logs.terms);
         requests.chain = clusters.map(|(_, term)| term.cluster.name.clone()).collect();
         requests.chain.sort_by_key(|name| *name != requests.cluster.name);
+        requests.logs = of.chain(chain).one_log.clone().filter(|logs| logs.logs.has_places());
         Ok(requests)
     }
 
@@ -74,7 +77,13 @@ impl Requests {
         // The ids that clients see must not change because of a topic that they do not see.
         let topic_ids = Arc::new(TopicIds::new(&of.name, []));
         let branch = VirtualCluster { topic_ids, ..of };
-        Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster, name, chain: Vec::new() })
+        Ok(Self {
+            client: OwnClient::new(&branch, dialer.clone(), clock),
+            cluster,
+            name,
+            chain: Vec::new(),
+            logs: None,
+        })
     }
 
     /// Requests to one cluster of a chain, active or not, in its own offsets.
@@ -100,6 +109,7 @@ impl Requests {
             name: cluster.name.clone(),
             cluster,
             chain: Vec::new(),
+            logs: None,
         }
     }
 
@@ -177,6 +187,24 @@ impl Requests {
         Ok(found.into_iter().map(|of| (of.name, (of.value.unwrap_or_default(), of.is_own))).collect())
     }
 
+    /// The settings as users want them: without what a replication has adapted on this cluster.
+    pub(super) async fn wanted_settings(&mut self, topic: &str) -> Result<Settings, Stop> {
+        let mut settings = self.settings(topic).await?;
+        let Some(logs) = &self.logs else { return Ok(settings) };
+        let ledger = logs
+            .topics
+            .ledger(topic)
+            .map_err(|error| Stop::Refused(format!("its stored settings cannot be read: {error}")))?;
+        let Some(ledger) = ledger else { return Ok(settings) };
+        for (name, (value, is_own)) in &mut settings {
+            if ledger.is_adapted(logs.clusters.home, name, is_own.then_some(value.as_str())) {
+                *value = ledger.wanted(name).unwrap_or(value).to_owned();
+                *is_own = ledger.intent(name).is_some();
+            }
+        }
+        Ok(settings)
+    }
+
     /// The replication factor; `None`: the topic does not exist.
     pub(super) async fn replicas(&mut self, topic: &str) -> Result<Option<usize>, Stop> {
         Ok(self.describe(topic).await?.replicas().next().map(|(_, factor)| factor))
@@ -192,7 +220,14 @@ impl Requests {
     ) -> Result<(), Stop> {
         let model = like.describe(topic).await?;
         let partitions = model.topic().ok().flatten().map_or(0, |model| model.partitions.len());
-        let replicas = model.replicas().next().map_or(0, |(_, factor)| factor);
+        let mut replicas = model.replicas().next().map_or(0, |(_, factor)| factor);
+        // A former standby may have too few replicas for what users want.
+        if let Some((name, wanted)) = settings.iter().find(|(name, _)| name == "min.insync.replicas")
+            && like.logs.is_some()
+            && like.settings(topic).await?.get(name).is_some_and(|(value, _)| value != wanted)
+        {
+            replicas = replicas.max(wanted.parse().unwrap_or(0));
+        }
         let new = NewTopic { name: topic, partitions, replicas, settings, wait_ms: CREATION_MS };
         self.admin().create(new, validate_only).await.map_err(|error| self.stop(error))
     }

@@ -1,6 +1,8 @@
 //! The logs of migrated topics among those of a chain. The placements own and store them, and the chain's switches change them.
 
 use super::ChainLogs;
+use crate::replication::Change;
+use pointsman_core::cluster::topology::Topology;
 use pointsman_core::log::{
     ClusterId, Log, Logs,
     migration::{Placement, Placements},
@@ -93,6 +95,42 @@ impl ChainLogs {
         }
     }
 
+    /// Takes new places of a topic that has left, as far as they still fit. Returns whether any do.
+    pub(super) fn note_former_copies(&mut self, changes: &[Change]) -> bool {
+        let current = changes.iter().filter(|change| {
+            self.logs
+                .get(&change.log.0, change.log.1)
+                .is_some_and(|log| log.own_spans().eq(change.before.own_spans()))
+        });
+        let whole = current.filter_map(|change| Some((change.log.clone(), change.after.clone()?)));
+        self.copiers.former.extend(
+            whole.filter(|(_, places)| {
+                places.is_whole && places.open().is_none() && !places.spans().is_empty()
+            }),
+        );
+        !self.copiers.former.is_empty()
+    }
+
+    /// Forgets the ids of topics that have left, where a cluster has lost them and no log refers to it. It can then get a new copy.
+    /// Returns whether there is news for the placements or the state.
+    pub(super) fn forget_lost_copies(&mut self, cluster: ClusterId, topology: &Topology) -> bool {
+        if self.copiers.views.is_none() || self.departed().next().is_none() {
+            return false;
+        }
+        let mut has_news = false;
+        for topic in self.topics.deleted(cluster, topology).iter().filter(|topic| self.logs.has_left(topic)) {
+            let logs = self.logs.of(topic).unwrap_or_default();
+            if logs.iter().all(|log| log.end_on(cluster).is_none()) {
+                // Otherwise the next snapshot drops the places first.
+                if logs.iter().all(|log| log.places(cluster).is_none()) {
+                    Arc::make_mut(&mut self.topics).forget_id(cluster, topic);
+                }
+                has_news = true;
+            }
+        }
+        has_news
+    }
+
     /// Whether other chains have records or commits of a topic.
     pub(super) fn is_shared(&self, topic: &str) -> bool {
         self.is_migrated(topic) && self.borrowed.placements.topics[topic].holders.len() > 1
@@ -113,6 +151,10 @@ impl ChainLogs {
     /// Writes what the chain has made of the borrowed logs into the placements.
     pub(in super::super) fn give_back(&self, placements: &mut Arc<Placements>) {
         self.write(&self.logs, placements);
+        for ((topic, index), places) in &self.copiers.former {
+            let on = (self.borrowed.holder, &self.name(places.cluster));
+            Arc::make_mut(placements).add_former_copy((topic, *index), on, places);
+        }
     }
 
     /// The same for a state, which has the logs of a switch before they take effect.

@@ -44,7 +44,7 @@ impl Kept {
             return missing;
         }
         let topology = cluster.topology.load();
-        for topic in topology.topics.values().filter(|topic| !topic.name.starts_with("__")) {
+        for topic in topology.topics.values().filter(|topic| cluster.ends.tracks(&topic.name)) {
             let name = &topic.name;
             for index in (0..).take(topic.partitions.len()) {
                 match self.ends.get(name, index).or_else(|| cluster.ends.end_after(name, index, self.reads)) {

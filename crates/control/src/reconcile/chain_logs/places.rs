@@ -5,7 +5,7 @@ use crate::replication::{Change, CopiedEnds, Copier, Hold, LedgerChange, View};
 use pointsman_core::{
     Now,
     failover::moves::Step,
-    fleet::{Copying, InUse, facts::Fact},
+    fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT},
     log::{ClusterId, Log, Places, SeenDeletions, migration::Placements},
 };
@@ -37,11 +37,17 @@ pub(crate) struct Copiers {
     /// What they had in use, by standby, until the next copier starts.
     pub(crate) in_use: BTreeMap<Arc<str>, InUse>,
     pub(crate) others: Copying,
+    /// Whether topics that begin with `__` can have logs; `None`: the logs were not searched for them yet.
+    pub(crate) tracks_all: Option<bool>,
     /// What the clients of this instance have deleted, and those of the others.
     pub(crate) deleted: Arc<SeenDeletions>,
     pub(crate) reported: SeenDeletions,
+    /// New places of topics that have left the chain, until the placements have them.
+    pub(crate) former: Vec<(crate::kafka::Log, Places)>,
     /// The topics with a log that each cluster no longer has.
     pub(super) lacking: BTreeMap<ClusterId, BTreeSet<Arc<str>>>,
+    /// The partitions that other instances have seen of a topic on a cluster, and when. Kept until this one has listed its topics again.
+    pub(super) grown: BTreeMap<(ClusterId, Arc<str>), (usize, Now)>,
 }
 
 impl Copiers {
@@ -107,6 +113,10 @@ impl ChainLogs {
         let (is_whole, mut has_changed) = (self.left_out().next().is_none(), false);
         for of_topic in changes.chunk_by(|a, b| a.log.0 == b.log.0) {
             let topic = &of_topic[0].log.0;
+            if of_topic[0].before.open().cluster.is_foreign() {
+                has_changed |= self.note_former_copies(of_topic);
+                continue;
+            }
             let mut logs = self.logs.of(topic).unwrap_or_default().to_vec();
             if of_topic
                 .iter()
@@ -148,52 +158,6 @@ impl ChainLogs {
             .iter()
             .filter(|change| topics.replace_ledger(&change.topic, change.before.as_ref(), &change.after))
             .count()
-    }
-
-    /// Makes the deletions of clients due on the standbys. Returns whether there were any. `generation`: the next one.
-    pub(in super::super) fn take_deletions(&mut self, generation: u64) -> bool {
-        let Some(home) = self.clusters.as_ref().filter(|_| !self.is_switching()).map(|of| of.home) else {
-            return false;
-        };
-        let standbys: Vec<ClusterId> =
-            self.chain.iter().filter_map(|name| self.id(name)).filter(|id| *id != home).collect();
-        let mut due = self.topics.deletions.clone();
-        for topic in due.get(&home).into_iter().flat_map(BTreeMap::keys) {
-            tracing::warn!(%topic, "a deletion had not reached the cluster that is active now; repeat it");
-        }
-        due.retain(|cluster, topics| standbys.contains(cluster) && !topics.is_empty());
-        for (topic, deletion) in self.copiers.deleted.take().into_iter().chain(self.copiers.reported.take()) {
-            let (logs, has_restarted) =
-                (self.logs.of(&topic).unwrap_or_default(), self.topics.has_restarted(&topic));
-            for standby in standbys
-                .iter()
-                .filter(|id| has_restarted || logs.iter().any(|log| log.places(**id).is_some()))
-            {
-                let known =
-                    due.entry(*standby).or_default().entry(topic.clone()).or_insert((deletion, generation));
-                *known = (deletion.max(known.0), generation);
-            }
-        }
-        let has_changed = due != self.topics.deletions;
-        if has_changed {
-            Arc::make_mut(&mut self.topics).deletions = due;
-        }
-        has_changed
-    }
-
-    /// On a follower: passes them on to the leader.
-    pub(in super::super) fn share_deletions(&self) {
-        drop(self.copiers.reported.take());
-        for (topic, deletion) in self.copiers.deleted.take() {
-            self.journal().inspect(|journal| journal.note(Fact::Deleted(topic, deletion)));
-        }
-    }
-
-    /// A standby has followed these deletions, each with its generation.
-    pub(in super::super) fn end_deletions(&mut self, standby: ClusterId, done: &BTreeMap<Arc<str>, u64>) {
-        if let Some(due) = Arc::make_mut(&mut self.topics).deletions.get_mut(&standby) {
-            due.retain(|topic, (_, generation)| done.get(topic) != Some(generation));
-        }
     }
 
     /// The records of topics that have left the chain are read on its active cluster, unless its copy has ended.

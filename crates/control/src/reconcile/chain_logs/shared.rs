@@ -8,7 +8,7 @@ use pointsman_core::{
     fleet::facts::{Fact, Journal},
     groups::members::Members,
     limits::JOIN_WAIT,
-    log::{ClusterId, Clusters, FleetLogs, OPEN, SavedLogs, Tails},
+    log::{ClusterId, Clusters, Deletion, FleetLogs, OPEN, SavedLogs, Tails},
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -67,6 +67,7 @@ impl ChainLogs {
         if self.shared.as_ref().is_some_and(|shared| shared.version != version) {
             self.set_version(version);
             self.fault = None;
+            self.copiers.tracks_all = None;
         }
         (self.ids, self.clusters) = (saved.ids.clone(), saved.clusters.clone());
         (self.logs, self.topics) = (saved.logs.clone(), saved.topics.clone());
@@ -121,7 +122,14 @@ impl ChainLogs {
             {
                 self.tails.learn(topic, *index, ClusterId(*cluster), tail);
             }
-            Fact::Deleted(topic, deletion) => self.copiers.reported.note(topic, *deletion),
+            Fact::Deleted(topic, deletion) => self.copiers.reported.note(topic, *deletion, None),
+            Fact::TopicDeleted(topic, incarnation, cluster) => {
+                self.copiers.reported.note(topic, Deletion::Topic, Some((*incarnation, ClusterId(*cluster))));
+            }
+            Fact::TopicGrown(cluster, topic, partitions) if self.copiers.views.is_some() => {
+                let known = self.copiers.grown.entry((ClusterId(*cluster), topic.clone())).or_default();
+                *known = (known.0.max(*partitions), now);
+            }
             Fact::CopyWaits((standby, topic, index), why) => self.copiers.running.iter().for_each(|copier| {
                 copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref());
             }),
@@ -168,6 +176,7 @@ impl ChainLogs {
 
     /// On a follower: makes the leader look up new topics and partitions. A switch gives spans only to those that it knows.
     pub(in super::super) fn share_new_topics(&mut self, cluster: &Cluster) {
+        let is_source = self.copiers.views.is_some() && self.is_home(&cluster.name);
         let (Some(id), Some(shared)) = (self.id(&cluster.name), &mut self.shared) else { return };
         let topology = cluster.topology.load();
         let before = shared.listed.insert(id, topology.clone());
@@ -179,8 +188,30 @@ impl ChainLogs {
                 .is_none_or(|known| known.partitions.len() < topic.partitions.len())
             {
                 shared.journal.note(Fact::TopicReplaced(cluster.name.clone(), topic.name.clone()));
+                if is_source && cluster.ends.tracks(&topic.name) {
+                    shared.journal.note(Fact::TopicGrown(id.0, topic.name.clone(), topic.partitions.len()));
+                }
             }
         }
+    }
+
+    /// Adds what only other instances have seen to the topics of a cluster. It may have failed before this one could look them up.
+    pub(in super::super) fn with_grown(
+        &self,
+        cluster: ClusterId,
+        mut topics: BTreeMap<Arc<str>, usize>,
+    ) -> BTreeMap<Arc<str>, usize> {
+        for ((_, topic), (partitions, _)) in self.copiers.grown.iter().filter(|((on, _), _)| *on == cluster) {
+            let known = topics.entry(topic.clone()).or_default();
+            *known = (*known).max(*partitions);
+        }
+        topics
+    }
+
+    /// A cluster has listed its topics at this time.
+    pub(in super::super) fn forget_grown(&mut self, cluster: &str, listed_at: Now) {
+        let id = self.id(cluster);
+        self.copiers.grown.retain(|(on, _), (_, at)| Some(*on) != id || listed_at <= *at);
     }
 
     /// `None`: there is no fleet.

@@ -82,7 +82,7 @@ impl Reconciler {
         let reads = if is_stale { i64::MAX } else { logs.fenced.1 };
         let missing = topology.topics.values().filter(|topic| {
             let mut led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader >= 0);
-            !topic.name.starts_with("__")
+            old.ends.tracks(&topic.name)
                 && led.any(|(index, _)| old.ends.end_after(&topic.name, index, reads).is_none())
         });
         Some(missing.map(|topic| topic.name.clone()).collect())

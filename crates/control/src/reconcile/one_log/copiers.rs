@@ -4,7 +4,7 @@ use super::super::{cluster::ClusterMonitor, events::Event, reconciler::Reconcile
 use crate::replication::{Around, Copier, Request, Share, Side, View};
 use crate::{clock::Clock, reconcile::chain::Chain};
 use pointsman_core::{
-    cluster::{health::Standing, topology::is_internal},
+    cluster::{health::Standing, topology::is_cluster_local},
     config::Replication,
     fleet::{InUse, Permission, Report},
     log::{ClusterId, Logs, Rule},
@@ -22,12 +22,16 @@ impl Chain {
 impl Reconciler {
     /// Shows the copiers of a chain its logs, and starts or ends them as its clusters require.
     pub(super) fn run_copiers(&mut self, at: usize) {
+        self.track_topics(at);
         if self.chains[at].wants_copies() {
             self.note_deletions(at);
             self.note_copying(at);
         }
         let view = self.view_for_copiers(at);
         let Some(logs) = &mut self.chains[at].one_log else { return };
+        if let Some((before, after)) = logs.copiers.views.as_ref().zip(view.as_ref()) {
+            logs.forget_deleted(&self.clusters, [&before.borrow().topics, &after.topics]);
+        }
         let (copiers, source) = (&mut logs.copiers, view.as_ref().map(|view| view.clusters.home));
         let mut storing = std::mem::take(&mut copiers.storing);
         match view {
@@ -55,6 +59,20 @@ impl Reconciler {
             .filter_map(|[source, target]| Some(Copier::start(source, target, self.around_copier(at)?)))
             .collect();
         self.chains[at].one_log.iter_mut().for_each(|logs| logs.copiers.running.append(&mut started));
+    }
+
+    /// Topics of clients that begin with `__` have logs only with a replication, and keep them after it.
+    fn track_topics(&mut self, at: usize) {
+        let wants_copies = self.chains[at].wants_copies();
+        let Chain { one_log: Some(logs), clusters, .. } = &mut self.chains[at] else { return };
+        let had_copies = logs
+            .copiers
+            .tracks_all
+            .unwrap_or_else(|| logs.logs().iter().any(|(topic, _)| topic.starts_with("__")));
+        if *logs.copiers.tracks_all.insert(wants_copies || had_copies) {
+            let members = self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name));
+            members.for_each(|cluster| cluster.shared.ends.track_all());
+        }
     }
 
     /// At a fence the leader copies alone. Returns the wait for the last writes of this instance, if it follows.
@@ -157,7 +175,9 @@ impl Reconciler {
             drop((logs.copiers.deleted.take(), logs.copiers.reported.take()));
         } else if follows {
             logs.share_deletions();
-        } else if logs.take_deletions(self.generation + 1) {
+        } else if logs.take_deletions(self.generation + 1)
+            | logs.compare_orphans(&self.clusters, self.generation + 1)
+        {
             self.decide();
         }
     }
@@ -178,7 +198,14 @@ impl Reconciler {
             .then(|| Share::new(fleet.member.name(), others, !self.follows()).with_deputy(fleet.is_deputy()))
     }
 
-    pub(in super::super) fn on_copier_request(&mut self, at: usize, request: Request) {
+    pub(in super::super) fn on_copier_request(&mut self, at: usize, mut request: Request) {
+        if let Request::Deleted(_, done) = &mut request {
+            // No instance may take the next topic of that name for the former one. The copier asks again.
+            done.retain(|_, generation| self.fleet.is_none() || self.is_confirmed(*generation));
+            if done.is_empty() {
+                return;
+            }
+        }
         let is_vote = matches!(request, Request::Vote(..));
         let decides = (is_vote || !self.follows()) && self.chains[at].wants_copies();
         let Some(logs) = self.chains[at].one_log.as_mut().filter(|_| decides) else { return };
@@ -253,8 +280,9 @@ impl Reconciler {
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
             left_ms: chain.clusters.iter().filter_map(left).collect(),
             wants: Arc::new(move |topic| {
-                !is_internal(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
+                !is_cluster_local(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
             }),
+            copy: chain.copy.clone(),
             rate: chain.copy.rate,
             synchronous: published.synchronous.clone(),
             shared: others.flat_map(|other| &other.clusters).filter_map(|name| logs.id(name)).collect(),

@@ -42,6 +42,7 @@ impl Reconciler {
         let follows = self.follows();
         let Chain { one_log: Some(logs), handover, .. } = &mut self.chains[at] else { return };
         logs.check_rejoined(&handover.members, now);
+        self.clusters.iter().for_each(|cluster| logs.forget_grown(&cluster.config.name, cluster.listed_at));
         if follows {
             self.clusters.iter().for_each(|cluster| logs.share_replaced(&cluster.shared));
             self.clusters.iter().filter(|of| of.has_topics).for_each(|of| logs.share_new_topics(&of.shared));

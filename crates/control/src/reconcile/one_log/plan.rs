@@ -4,7 +4,7 @@ use super::super::{chain::Chain, cluster::ClusterMonitor};
 use crate::{clock::Clock, reconcile::chain_logs::ChainLogs};
 use pointsman_core::{
     cluster::health::Standing,
-    log::{ChainSwitch, ClusterId, Clusters, Holding, Logs, Topics},
+    log::{ChainSwitch, ClusterId, Clusters, Holding, Log, Logs, Topics},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,7 +55,7 @@ impl Plan {
             let (offsets, is_back) = (&cluster.shared.ends, is_replicated || !before.is_live(id));
             let ends = offsets.all();
             if id == before.home {
-                switch.topics = cluster.has_topics.then(|| topics(cluster));
+                switch.topics = cluster.has_topics.then(|| logs.with_grown(id, topics(cluster)));
                 switch.polled = ends.clone();
             }
             if id == to {
@@ -86,7 +86,12 @@ impl Plan {
         if !is_replicated {
             add_tables(logs, clusters, &mut switch, &mut known);
         }
-        let exists = |topic: &str| exists(topic) || logs.is_migrated(topic);
+        // Only the cluster with its late records has such a topic.
+        let is_late = |topic: &str| {
+            let mut places = logs.logs().of(topic).unwrap_or_default().iter().flat_map(Log::all_places);
+            places.any(|places| places.diverged.is_some() && !before.is_live(places.cluster))
+        };
+        let exists = |topic: &str| exists(topic) || logs.is_migrated(topic) || is_late(topic);
         known.retain(exists);
         let gone =
             logs.logs().iter().map(|(topic, _)| topic).filter(|topic| !exists(topic)).cloned().collect();
@@ -133,6 +138,6 @@ pub(super) fn deleted(logs: &ChainLogs, id: ClusterId, cluster: &ClusterMonitor)
 /// The topics of a cluster with their numbers of partitions, without Kafka's own.
 pub(super) fn topics(cluster: &ClusterMonitor) -> BTreeMap<Arc<str>, usize> {
     let topology = cluster.shared.topology.load();
-    let topics = topology.topics.values().filter(|topic| !topic.name.starts_with("__"));
+    let topics = topology.topics.values().filter(|topic| cluster.shared.ends.tracks(&topic.name));
     topics.map(|topic| (topic.name.clone(), topic.partitions.len())).collect()
 }

@@ -124,8 +124,16 @@ impl Standby {
 
     /// Whether its topic is still the same, and on this chain.
     fn is_current(&self, ((topic, _), id): &PartitionId) -> bool {
-        self.link.source.cluster.topology.load().topics.get(topic).is_some_and(|of| of.id == *id)
-            && !self.link.around.view.borrow().logs.has_left(topic)
+        let view = self.link.around.view.borrow();
+        self.link
+            .source
+            .cluster
+            .topology
+            .load()
+            .topics
+            .get(topic)
+            .is_some_and(|of| view.topics.identity(of) == *id)
+            && !view.logs.has_left(topic)
     }
 
     fn vote(&self, vote: Vote) {

@@ -43,17 +43,39 @@ pub(super) async fn create(
         .inspect(|()| tracing::info!(cluster = &*side.cluster.name, "topic {name} was created for its copy"))
 }
 
-/// A refusal is an error only for the [vital](is_vital) settings.
-pub(super) async fn alter(brokers: &mut Brokers, topic: &str, verdicts: &Verdicts) -> Result<(), Fault> {
-    let (vital, others): (Vec<_>, Vec<_>) =
-        verdicts.writes().into_iter().partition(|(name, _)| is_vital(name));
-    // These come first, because they include the lags that restrain a new policy.
-    for change in others {
-        if let Err(fault @ Fault::Transient(_)) = send(brokers, topic, &[change]).await {
-            return Err(fault);
+/// Writes the settings that are not [vital](is_vital), one by one. Returns those that the cluster refuses.
+pub(super) async fn alter_others(
+    brokers: &mut Brokers,
+    topic: &str,
+    verdicts: &Verdicts,
+) -> Result<Vec<String>, Fault> {
+    let mut refused = Vec::new();
+    for change in verdicts.writes() {
+        if !is_vital(change.0) {
+            match send(brokers, topic, &[change]).await {
+                Err(Fault::Lasting(_)) => refused.push(change.0.to_owned()),
+                outcome => outcome?,
+            }
         }
     }
+    Ok(refused)
+}
+
+/// Writes the vital ones together. They come last, because the others include the lags that restrain a new policy.
+pub(super) async fn alter_vital(
+    brokers: &mut Brokers,
+    topic: &str,
+    verdicts: &Verdicts,
+) -> Result<(), Fault> {
+    let mut vital = verdicts.writes();
+    vital.retain(|(name, _)| is_vital(name));
     if vital.is_empty() { Ok(()) } else { send(brokers, topic, &vital).await }
+}
+
+/// Writes all. A refusal is an error only for the vital ones.
+pub(super) async fn alter(brokers: &mut Brokers, topic: &str, verdicts: &Verdicts) -> Result<(), Fault> {
+    alter_others(brokers, topic, verdicts).await?;
+    alter_vital(brokers, topic, verdicts).await
 }
 
 async fn send(brokers: &mut Brokers, topic: &str, changes: &[(&str, Option<&str>)]) -> Result<(), Fault> {

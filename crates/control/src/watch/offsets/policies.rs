@@ -30,14 +30,18 @@ pub(super) struct Policies {
 
 impl Policies {
     /// The topics to ask for now.
-    pub(super) fn wanted(&mut self, topology: &Topology, now: Now) -> Vec<Arc<str>> {
+    pub(super) fn wanted(
+        &mut self,
+        (topology, ends): (&Topology, &LogEndOffsets),
+        now: Now,
+    ) -> Vec<Arc<str>> {
         if now >= self.due {
             (self.asked, self.complete, self.due) = (BTreeMap::new(), None, now + POLICIES_INTERVAL);
         }
         if self.complete == Some(topology.revision) || now < self.retry_at {
             return Vec::new();
         }
-        let topics = topology.topics.values().filter(|topic| !topic.name.starts_with("__"));
+        let topics = topology.topics.values().filter(|topic| ends.tracks(&topic.name));
         let new = topics.filter(|topic| self.asked.get(&topic.name) != Some(&topic.id));
         let wanted: Vec<Arc<str>> = new.map(|topic| topic.name.clone()).collect();
         self.complete = wanted.is_empty().then_some(topology.revision);

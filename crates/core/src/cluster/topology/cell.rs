@@ -135,6 +135,15 @@ impl TopologyCell {
         wakers.into_iter().for_each(Waker::wake);
     }
 
+    /// Drops a deleted topic without an id. Its partitions and epochs would be taken for those of the next one of its name.
+    pub fn forget_topic(&self, name: &Arc<str>) {
+        let _changing = lock(&self.doubts);
+        let mut next = Topology::clone(&self.load());
+        if next.topics.get(name).is_some_and(|topic| topic.id.is_nil()) && next.drop_topic(name) {
+            self.publish(next);
+        }
+    }
+
     /// Drops brokers that no metadata has listed since `before`.
     pub fn forget_brokers(&self, before: Now) {
         let _changing = lock(&self.doubts);

@@ -192,7 +192,7 @@ impl Topology {
         self.topics.insert_mut(topic.name.clone(), Arc::new(topic));
     }
 
-    fn drop_topic(&mut self, name: &Arc<str>) -> bool {
+    pub(super) fn drop_topic(&mut self, name: &Arc<str>) -> bool {
         let Some(topic) = self.topics.get(name).cloned() else { return false };
         self.topic_names.remove_mut(&topic.id);
         self.topics.remove_mut(name)

@@ -4,7 +4,7 @@
 //! all others. It gives back what its switches have made of it. Neither step changes a number or an offset.
 
 use super::{Placement, Placements};
-use crate::log::{ClusterId, Log, Logs};
+use crate::log::{ClusterId, Log, Logs, Places, Span};
 use std::sync::Arc;
 
 impl Placement {
@@ -88,6 +88,28 @@ impl Placements {
             let former = if originals.of(&topic).is_some() { originals } else { present };
             former.set(topic, logs);
         }
+    }
+
+    /// A cluster of the former chain `holder` has got these places, which have that chain's number for it. `None`: they no longer fit.
+    pub fn add_former_copy(
+        &mut self,
+        (topic, index): (&Arc<str>, i32),
+        (holder, cluster): (ClusterId, &Arc<str>),
+        places: &Places,
+    ) -> Option<()> {
+        let (id, mut logs) = (self.id(cluster), self.former_logs(topic)?.to_vec());
+        let placement = self
+            .topics
+            .get_mut(topic)
+            .filter(|placement| placement.former().any(|former| former == holder))?;
+        let log = logs.get_mut(usize::try_from(index).ok()?).filter(|log| !log.uses(id))?;
+        let spans = places.spans().iter().map(|span| Span { cluster: id, ..*span }).collect();
+        let all = log.all_places().iter().cloned().chain([Places { cluster: id, spans, ..*places }]);
+        *log = log.clone().placed(all.collect())?;
+        placement.standbys.extend((id != holder).then_some((id, holder)));
+        let former = if self.originals.of(topic).is_some() { &mut self.originals } else { &mut self.logs };
+        former.set(topic.clone(), logs.into());
+        Some(())
     }
 
     /// Notes the clusters that the chain of a holder has now.

@@ -9,6 +9,11 @@ pub const RETENTION_BYTES: &str = "retention.bytes";
 pub(super) const TOMBSTONES_MS: &str = "delete.retention.ms";
 /// The settings that delay compaction.
 pub(super) const COMPACTION_LAGS: [&str; 2] = [TOMBSTONES_MS, "min.compaction.lag.ms"];
+/// Whether producers or brokers give records their timestamps.
+pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+/// The settings that refuse old records.
+pub(super) const AGE_LIMITS: [&str; 2] =
+    ["message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"];
 pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub(super) const SIZE_LIMITS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
 pub(super) const AHEAD_MS: &str = "message.timestamp.after.max.ms";

@@ -3,6 +3,7 @@
 //! Only a change on the active cluster that Pointsman has not made is intent. A mere difference between two clusters never is.
 
 use super::{
+    ages::Lifted,
     catalog::{self, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC},
     observed::{Observed, Value},
 };
@@ -20,6 +21,8 @@ pub struct Ledger {
     /// Without the entries that equal [`Entry::new`].
     #[serde(default, skip_serializing_if = "is_default")]
     settings: BTreeMap<String, Entry>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) lifted: Lifted,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +110,18 @@ impl Ledger {
         self.settings.get(name)?.wanted.intent()
     }
 
+    /// Whether a cluster has this override, or none, only because Pointsman has adapted the setting there.
+    pub fn is_adapted(&self, cluster: ClusterId, name: &str, own: Option<&str>) -> bool {
+        // Beside a withheld setting an adaptation can be all that keeps the records.
+        let withholds = self.notes(cluster).any(|(_, note)| matches!(note, Note::Withheld(_)));
+        let Some(entry) = self.settings.get(name).filter(|_| self.clusters.contains_key(&cluster)) else {
+            return false;
+        };
+        let seen = entry.on.get(&cluster).cloned().unwrap_or_default();
+        let is_known = seen.own.as_deref() == own || seen.writing == Writing::Override(own.map(Into::into));
+        is_known && !withholds && !seen.is_found && own != entry.wanted.intent()
+    }
+
     /// The settings of a cluster that need a look, by name.
     pub fn notes(&self, cluster: ClusterId) -> impl Iterator<Item = (&str, Note<'_>)> {
         // Such a release has copied the overrides back too, and there they look like intent.
@@ -152,7 +167,12 @@ impl Ledger {
         let entries = active.values.iter().filter_map(|(name, value)| {
             Some((name.clone(), Entry { wanted: Wanted::Intent(value.own()?.into()), on: BTreeMap::new() }))
         });
-        Self { active: active.cluster, clusters: BTreeMap::new(), settings: entries.collect() }
+        Self {
+            active: active.cluster,
+            clusters: BTreeMap::new(),
+            settings: entries.collect(),
+            lifted: Lifted::default(),
+        }
     }
 
     /// A release without a ledger copies defaults as overrides. Any cluster that is seen for the first time may be their origin.

@@ -3,6 +3,7 @@
 //! Kafka does not say who has set an override, so a stored [`Ledger`] tells the intent of users from Pointsman's adaptations. [`decide`]
 //! updates it from what the clusters report, and gives a [`Verdict`] for each setting on each of them.
 
+mod ages;
 mod catalog;
 mod ledger;
 mod observed;
@@ -11,7 +12,7 @@ mod refused;
 mod tests;
 mod verdict;
 
-pub use catalog::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, is_vital};
+pub use catalog::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, is_vital};
 pub use ledger::{Ledger, Note};
 pub use observed::{Observed, Value};
 pub use refused::Refused;

@@ -1,6 +1,6 @@
 //! The settings of a topic as one cluster reports them.
 
-use super::catalog::{self, TOMBSTONES_MS};
+use super::catalog::{self, AGE_LIMITS, TOMBSTONES_MS};
 use crate::log::ClusterId;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -18,7 +18,10 @@ pub struct Observed {
     pub replicas: usize,
     /// Whether it is known to have no record, so that no change can delete one.
     pub is_empty: bool,
+    /// Whether copies may be written to it.
+    pub takes_copies: bool,
     pub(super) values: BTreeMap<String, Value>,
+    pub(super) age_limits: BTreeMap<String, Value>,
 }
 
 /// A setting on one cluster.
@@ -42,7 +45,9 @@ impl Observed {
         replicas: usize,
         values: impl IntoIterator<Item = (String, Value)>,
     ) -> Self {
-        let mut values = BTreeMap::from_iter(values.into_iter().filter(|(name, _)| !catalog::is_local(name)));
+        let (mut age_limits, mut values): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            values.into_iter().partition(|(name, _)| catalog::is_local(name));
+        age_limits.retain(|name, _| AGE_LIMITS.contains(&name.as_str()));
         let tombstones = match values.get_mut(TOMBSTONES_MS) {
             Some(Value::Default(value)) => [Some(value), None],
             Some(Value::Override { value, default }) => [Some(value), default.as_mut()],
@@ -53,7 +58,15 @@ impl Observed {
             .flatten()
             .filter(|ms| ms.starts_with('-'))
             .for_each(|ms| *ms = CENTURY_MS.into());
-        Self { cluster, topic_id: topic_id.as_fields().0, replicas, is_empty: false, values }
+        Self {
+            cluster,
+            topic_id: topic_id.as_fields().0,
+            replicas,
+            is_empty: false,
+            takes_copies: false,
+            values,
+            age_limits,
+        }
     }
 
     /// The value that applies.

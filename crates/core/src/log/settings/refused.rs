@@ -12,7 +12,9 @@ const INVALID_RECORD: i16 = 87;
 pub struct Refused {
     /// The size of the largest batch, rounded up so that growing batches need few changes.
     bytes: Option<i32>,
-    timestamp: bool,
+    pub(super) timestamp: bool,
+    /// The active cluster has refused the timestamp of a late record.
+    pub(super) late: bool,
     /// A compacted topic refuses records without a key.
     record: bool,
 }
@@ -29,6 +31,17 @@ impl Refused {
             INVALID_RECORD => Some(Self { record: true, ..self }),
             _ => None,
         }
+    }
+
+    /// Adds the error code of late records on the active cluster; `None`: no setting is relaxed for that error.
+    pub fn with_late(self, code: i16) -> Option<Self> {
+        (code == INVALID_TIMESTAMP).then_some(Self { late: true, ..self })
+    }
+
+    /// For a standby that refuses to delay its compaction. Then it must not compact at all.
+    #[must_use]
+    pub fn uncompacted(self) -> Self {
+        Self { record: true, ..self }
     }
 
     /// The value of a setting that accepts those batches.

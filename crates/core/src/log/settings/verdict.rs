@@ -1,7 +1,9 @@
 //! The rule that says what becomes of each setting on the active cluster and on a standby.
 
 use super::{
-    catalog::{self, CLEANUP_POLICY, COMPACTION_LAGS, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS},
+    catalog::{
+        self, CLEANUP_POLICY, COMPACTION_LAGS, MIN_IN_SYNC, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE,
+    },
     ledger::{Entry, Ledger, Seen, Wanted, Writing},
     observed::{Observed, Value},
     refused::Refused,
@@ -60,7 +62,7 @@ pub fn decide(
     refused: Refused,
 ) -> Decision {
     let mut ledger = Ledger::learn(ledger, active, standby);
-    let of_active = judge(&mut ledger, active, |_| None);
+    let mut of_active = judge(&mut ledger, active, |_| None);
     // A copy holds all that clients can read, also where the active cluster keeps more than is wanted.
     let kept = |name: &str| {
         let is_kept = matches!(of_active.0.get(name), Some(Verdict::Tolerate | Verdict::Withhold));
@@ -68,8 +70,16 @@ pub fn decide(
             .effective(name)
             .filter(|_| is_kept && catalog::is_limit(name) && catalog::stock(name).is_some())
     };
-    let floor = |name: &str| higher(name, kept(name), refused.needs(name).as_deref()).map(str::to_owned);
-    let of_standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
+    let floor = |name: &str| match name {
+        // Otherwise the standby would give the copies timestamps of its own.
+        TIMESTAMP_TYPE if standby.is_some_and(|standby| standby.takes_copies) => Some("CreateTime".into()),
+        _ => higher(name, kept(name), refused.needs(name).as_deref()).map(str::to_owned),
+    };
+    let mut of_standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
+    ledger.lifted.judge(active, refused.late, &mut of_active);
+    if let Some(standby) = standby {
+        ledger.lifted.judge(standby, refused.timestamp, &mut of_standby);
+    }
     let harmless = standby.map(|standby| of_standby.harmless(standby)).unwrap_or_default();
     ledger.shrink();
     Decision { ledger, active: of_active, standby: of_standby, harmless }
@@ -95,6 +105,19 @@ fn judge(ledger: &mut Ledger, topic: &Observed, floor: impl Fn(&str) -> Option<S
 }
 
 impl Decision {
+    /// The verdicts that have to take effect on the standby before it may compact.
+    pub fn restraints(&self, standby: &Observed) -> Verdicts {
+        let is_table = self.ledger.wanted(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"));
+        let mut verdicts = self.standby.clone();
+        verdicts.0.retain(|name, _| {
+            let change = standby.effective(name).zip(self.standby.outcome(standby, name));
+            is_table
+                && COMPACTION_LAGS.contains(&name.as_str())
+                && change.is_some_and(|(before, after)| !catalog::is_at_least(before, after))
+        });
+        verdicts
+    }
+
     /// A setting by which the standby removes records that the active cluster keeps, once it has taken the verdicts in `written`.
     pub fn unapplied(
         &self,

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 /// A topic and the index of a partition.
 pub type Partition = (Arc<str>, i32);
-/// With the topic's id on the active cluster, because a topic that is created again begins at 0. Nil while the topic is unknown.
+/// With the topic's [identity](crate::log::Topics::identity), because a topic that is created again begins at 0. Nil while the topic is unknown.
 pub type PartitionId = (Partition, Uuid);
 
 /// A standby has to have a partition, with all records before a number.

@@ -13,7 +13,7 @@ pub use recent::RecentBatches;
 pub use transactional::TransactionalTopics;
 
 use super::ClusterId;
-use crate::{cluster::topology::is_internal, config::CopyConfig, support::counter::Counter};
+use crate::{cluster::topology::is_cluster_local, config::CopyConfig, support::counter::Counter};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -77,7 +77,7 @@ impl InSync {
 impl Synchronous {
     /// Whether answers about a topic wait.
     pub fn covers(&self, topic: &str) -> bool {
-        !is_internal(topic) && (self.scope.is_none() || self.copy.is_synchronous(topic))
+        !is_cluster_local(topic) && (self.scope.is_none() || self.copy.is_synchronous(topic))
     }
 
     /// Whether writes are refused now.

@@ -77,7 +77,7 @@ impl Session {
         let keeps = earlier.is_none_or(Exchange::is_complete) && self.may_keep(group, member, None);
         let request = self.exchange_of(id).filter(|_| keeps).and_then(|exchange| exchange.decode(frame));
         let is_forwarded = request
-            .filter(|request| k11_join_group::has_positions(request, reports_claims))
+            .filter(|request| k11_join_group::has_positions(request, reports_claims, &one_log.logs))
             .is_some_and(|request| {
                 self.replace_request(id, frame, &request.with("MemberId", successor.as_deref().unwrap_or("")))
             });

@@ -1,41 +1,20 @@
-//! The answers that `replication: asynchronous` has to read: deletions follow to the copies, and share groups get no fillers.
+//! Share groups get none of the fillers that a replication has written.
 
 use crate::{
     config::Replication,
-    log::{Deletion, copy::without_fillers},
+    log::copy::without_fillers,
     session::{
         Session,
         pipeline::exchange::{Exchange, State},
     },
 };
 use bytes::Bytes;
-use pointsman_wire::{
-    ApiKey,
-    value::{self, Struct},
-};
+use pointsman_wire::{ApiKey, value};
 
 impl Session {
     /// Whether Pointsman copies the logs of the session's chain. In a mesh only branches have one.
     pub(crate) fn has_copies(&self) -> bool {
         self.mesh.is_none() && self.virtual_cluster.home().replication == Replication::Asynchronous
-    }
-
-    /// Takes the answer to DeleteTopics or DeleteRecords.
-    pub(crate) fn note_deletions(&self, done: &Exchange) {
-        let logs = self.virtual_cluster.home().one_log.as_ref();
-        let (Some(logs), State::Ready(frame)) = (logs, &done.state) else { return };
-        let Ok((_, answer)) = value::decode_response(done.rule.key.0, done.version, &frame.slice(4..)) else {
-            return;
-        };
-        // After a timeout the deletion goes on.
-        let is_accepted =
-            |of: &Struct| matches!(of.i16("ErrorCode"), 0 | crate::support::error::REQUEST_TIMED_OUT);
-        for topic in answer.structs("Responses").filter(|topic| is_accepted(topic)) {
-            logs.deletions.note(topic.str("Name"), Deletion::Topic);
-        }
-        for topic in answer.structs("Topics").filter(|topic| topic.structs("Partitions").any(is_accepted)) {
-            logs.deletions.note(topic.str("Name"), Deletion::Records);
-        }
     }
 }
 
@@ -68,7 +47,7 @@ fn shown(version: i16, frame: &Bytes) -> Option<Bytes> {
 mod tests {
     use super::*;
     use crate::log::copy::{Cursor, Fetched, Packing};
-    use pointsman_wire::{builder::Builder, codec::Codec, record::Record};
+    use pointsman_wire::{builder::Builder, codec::Codec, record::Record, value::Struct};
 
     #[test]
     fn a_share_group_gets_a_copied_record_without_the_fillers_before_it() {

@@ -1,6 +1,7 @@
 //! What a client reads, beyond a single request.
 
 mod copies;
+mod deletions;
 mod fetch_sessions;
 pub(crate) mod logs;
 mod share;
@@ -21,6 +22,7 @@ pub(crate) struct Reads {
     pub(super) followers: Option<Followers>,
     /// What the rules of one log need.
     pub(super) reader: Reader,
+    deletion: Option<Box<deletions::HeldDeletion>>,
 }
 
 impl Reads {

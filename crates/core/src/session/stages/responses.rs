@@ -72,7 +72,6 @@ impl Session {
                     done.replace_error(&[error::UNKNOWN_MEMBER_ID], error::FENCED_MEMBER_EPOCH);
                 }
             }
-            ApiKey::DELETE_TOPICS | ApiKey::DELETE_RECORDS if self.has_copies() => self.note_deletions(done),
             ApiKey::SHARE_FETCH if self.has_copies() => done.hide_fillers(),
             ApiKey::LIST_OFFSETS => self.note_beginnings(done),
             ApiKey::OFFSET_FETCH => {

@@ -214,7 +214,13 @@ impl Session {
     }
 
     fn identified(&self, partition: Partition) -> PartitionId {
-        let id = self.topology(Side::Produce).topics.get(&partition.0).map(|topic| topic.id);
+        let logs = self.virtual_cluster.home().one_log.as_ref();
+        let id = self
+            .topology(Side::Produce)
+            .topics
+            .get(&partition.0)
+            .zip(logs)
+            .map(|(topic, logs)| logs.topics.identity(topic));
         (partition, id.unwrap_or_default())
     }
 

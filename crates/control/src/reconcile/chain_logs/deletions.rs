@@ -1,0 +1,177 @@
+//! Deleted topics of a replicated chain (`docs/decisions/0050-topic-identity.md`).
+//!
+//! What clients delete through Pointsman becomes due on the standbys. Any other copy that outlives its topic is an orphan, and is kept.
+
+use super::{super::cluster::ClusterMonitor, ChainLogs};
+use pointsman_core::{
+    fleet::facts::Fact,
+    log::{ClusterId, Deletion, Log, SeenDeletion, Topics},
+};
+use std::{collections::BTreeMap, sync::Arc};
+
+impl ChainLogs {
+    /// Makes the deletions of clients due on the standbys. Returns whether anything has changed. `generation`: the next one.
+    pub(in super::super) fn take_deletions(&mut self, generation: u64) -> bool {
+        let Some(home) = self.steady_home() else { return false };
+        let standbys: Vec<ClusterId> =
+            self.chain.iter().filter_map(|name| self.id(name)).filter(|id| *id != home).collect();
+        let (mut due, mut has_changed) = (self.topics.deletions.clone(), false);
+        for (topic, (deletion, _)) in due.get(&home).into_iter().flatten() {
+            tracing::warn!(%topic, "a deletion had not reached the cluster that is active now; repeat it");
+            if let Some((cluster, _)) =
+                self.topics.last_deletion(topic).filter(|_| *deletion == Deletion::Topic)
+            {
+                Arc::make_mut(&mut self.topics).set_orphan(topic, Some(cluster));
+            }
+        }
+        due.retain(|cluster, topics| standbys.contains(cluster) && !topics.is_empty());
+        let seen = self.copiers.deleted.take().into_iter().chain(self.copiers.reported.take());
+        for (topic, SeenDeletion { deletion, origin }) in seen {
+            let logs = self.logs.of(&topic).unwrap_or_default();
+            let has_restarted = self.topics.has_restarted(&topic);
+            if logs.is_empty() && !has_restarted {
+                continue;
+            } else if let Some((_, cluster)) = origin.filter(|(_, cluster)| *cluster != home) {
+                // A switch has overtaken it, and clients may be writing to the copy.
+                Arc::make_mut(&mut self.topics).set_orphan(&topic, Some(cluster));
+                has_changed = true;
+                continue;
+            }
+            for standby in standbys
+                .iter()
+                .filter(|id| has_restarted || logs.iter().any(|log| log.places(**id).is_some()))
+            {
+                let known =
+                    due.entry(*standby).or_default().entry(topic.clone()).or_insert((deletion, generation));
+                *known = (deletion.max(known.0), generation);
+            }
+            if origin == Some((self.topics.incarnation(&topic), home)) {
+                self.end_incarnation(&topic, home, generation);
+                has_changed = true;
+            }
+        }
+        if due != self.topics.deletions {
+            Arc::make_mut(&mut self.topics).deletions = due;
+            has_changed = true;
+        }
+        has_changed
+    }
+
+    /// Without an id nothing will show that the topic was created again, so its logs end now.
+    fn end_incarnation(&mut self, topic: &Arc<str>, home: ClusterId, generation: u64) {
+        if self.topics.id(home, topic).is_nil() && !self.is_shared(topic) {
+            self.restart(topic, home, generation);
+        }
+        Arc::make_mut(&mut self.topics).note_deletion(topic, home, generation);
+    }
+
+    /// On a follower: passes the deletions of clients on to the leader.
+    pub(in super::super) fn share_deletions(&self) {
+        drop(self.copiers.reported.take());
+        let Some(journal) = self.journal() else { return };
+        for (topic, SeenDeletion { deletion, origin }) in self.copiers.deleted.take() {
+            // A leader of an older release knows only this one.
+            journal.note(Fact::Deleted(topic.clone(), deletion));
+            if let Some((incarnation, cluster)) = origin {
+                journal.note(Fact::TopicDeleted(topic, incarnation, cluster.0));
+            }
+        }
+    }
+
+    /// A standby has followed these deletions, each with its generation.
+    pub(in super::super) fn end_deletions(&mut self, standby: ClusterId, done: &BTreeMap<Arc<str>, u64>) {
+        if let Some(due) = Arc::make_mut(&mut self.topics).deletions.get_mut(&standby) {
+            due.retain(|topic, (_, generation)| done.get(topic) != Some(generation));
+        }
+    }
+
+    /// On each instance: drops what it has observed of the topics that clients have deleted between two published states.
+    pub(in super::super) fn forget_deleted(
+        &self,
+        clusters: &[ClusterMonitor],
+        [before, after]: [&Arc<Topics>; 2],
+    ) {
+        let deleted = if Arc::ptr_eq(before, after) { Vec::new() } else { after.deleted_since(before) };
+        for (id, cluster) in self.members(clusters).filter(|_| !deleted.is_empty()) {
+            for topic in
+                deleted.iter().filter(|topic| after.last_deletion(topic).is_some_and(|(on, _)| on == id))
+            {
+                cluster.shared.topology.forget_topic(topic);
+                cluster.shared.ends.retain(|other| *other != **topic);
+            }
+            cluster.refresher.refresh();
+        }
+    }
+
+    /// Notes new [orphans](Topics::orphans), and forgets those that an operator has decided about. Returns whether there were any.
+    pub(in super::super) fn compare_orphans(&mut self, clusters: &[ClusterMonitor], generation: u64) -> bool {
+        let Some(home) = self.steady_home() else { return false };
+        let members = BTreeMap::from_iter(self.members(clusters));
+        let has_copy = |topic: &str, by: ClusterId| {
+            members.iter().any(|(id, cluster)| {
+                *id != by && lists(cluster, topic) != Some(false) && !self.topics.awaits_deletion(*id, topic)
+            })
+        };
+        let is_listed =
+            |topic: &str, on: ClusterId| members.get(&on).map_or(Some(true), |cluster| lists(cluster, topic));
+        let decided = self
+            .topics
+            .orphans()
+            .filter(|(topic, by)| is_listed(topic, *by) == Some(true) || !has_copy(topic, *by));
+        let decided = Vec::from_iter(decided.map(|(topic, by)| (topic.clone(), by)));
+        let is_copied = |topic: &str| {
+            let logs = self.logs.of(topic).unwrap_or_default();
+            members.iter().any(|(id, cluster)| {
+                cluster.shared.topology.load().topics.contains_key(topic)
+                    && logs.iter().any(|log| log.places(*id).is_some())
+            })
+        };
+        let found = self.copiers.lacking.get(&home).into_iter().flatten().filter(|topic| {
+            is_copied(topic)
+                && self.topics.orphaned_by(topic).is_none()
+                && !self.logs.has_left(topic)
+                && is_listed(topic, home) == Some(false)
+                && has_copy(topic, home)
+        });
+        let found = Vec::from_iter(found.cloned());
+        for topic in &found {
+            tracing::info!(
+                cluster = &*self.name(home),
+                "topic {topic} is gone, and a standby still has its copy"
+            );
+            Arc::make_mut(&mut self.topics).set_orphan(topic, Some(home));
+        }
+        for (topic, by) in &decided {
+            Arc::make_mut(&mut self.topics).set_orphan(topic, None);
+            // Clients have left and come back. The spans of that time are no part of a new topic.
+            let is_elsewhere = |log: &Log| log.is_scattered() && !log.is_replicated();
+            if *by == home
+                && !self.is_shared(topic)
+                && self.logs.of(topic).unwrap_or_default().iter().any(is_elsewhere)
+            {
+                self.restart(topic, home, generation);
+            }
+        }
+        !found.is_empty() || !decided.is_empty()
+    }
+
+    /// The active cluster, unless a switch is about to replace the logs.
+    fn steady_home(&self) -> Option<ClusterId> {
+        self.clusters.as_ref().filter(|_| !self.is_switching()).map(|clusters| clusters.home)
+    }
+
+    fn members<'a>(
+        &self,
+        clusters: &'a [ClusterMonitor],
+    ) -> impl Iterator<Item = (ClusterId, &'a ClusterMonitor)> {
+        let own = clusters.iter().filter(|cluster| self.chain.contains(&cluster.config.name));
+        own.filter_map(|cluster| Some((self.id(&cluster.config.name)?, cluster)))
+    }
+}
+
+/// Whether a cluster has a topic; `None`: it is down, or has not listed its topics since it was.
+fn lists(cluster: &ClusterMonitor, topic: &str) -> Option<bool> {
+    let verdict = cluster.health.verdict();
+    (cluster.has_topics && verdict.quorum() && cluster.listed_at >= verdict.since)
+        .then(|| cluster.shared.topology.load().topics.contains_key(topic))
+}

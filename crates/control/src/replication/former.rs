@@ -1,0 +1,228 @@
+//! Copies the records that a migrated topic has left on this chain to a cluster that lacks them, such as a replacement.
+//!
+//! These spans no longer grow, so their places are stored once, when the copy is whole. A new copier begins anew behind what it finds.
+
+use super::{
+    brokers::{ACKS_MS, Brokers},
+    link::{Change, Fault, Link, Request, Side},
+    topics::{Reach, Topics},
+};
+use crate::kafka::{CallError, Log};
+use pointsman_core::log::{
+    self, Places, Span,
+    copy::{Batch, Cursor, Packing, Run},
+};
+use std::{collections::BTreeMap, ops::Range, slice::from_ref, sync::Arc, time::Duration};
+use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
+use uuid::Uuid;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The pause after a fault that needs an operator.
+const RETRY_STOPPED: Duration = Duration::from_secs(10);
+
+/// Copies in one direction. The active cluster is the one that lacks the records if a failback has come first.
+struct Refiller {
+    link: Arc<Link>,
+    from: Brokers,
+    to: Brokers,
+    copies: BTreeMap<Log, Progress>,
+}
+
+/// How far the copy of a partition is.
+struct Progress {
+    /// Of its topic on both clusters.
+    ids: [Uuid; 2],
+    places: Places,
+    cursor: Cursor,
+}
+
+pub(super) async fn run(link: Arc<Link>) {
+    let mut refillers =
+        [[&link.source, &link.target], [&link.target, &link.source]].map(|[from, to]| Refiller {
+            link: link.clone(),
+            from: Brokers::new(from),
+            to: Brokers::new(to),
+            copies: BTreeMap::new(),
+        });
+    let mut pause = INTERVAL;
+    loop {
+        sleep(std::mem::replace(&mut pause, INTERVAL)).await;
+        for refiller in refillers.iter_mut().filter(|_| link.is_up()) {
+            for (topic, partitions) in refiller.due() {
+                match Box::pin(refiller.copy_topic(&topic, &partitions)).await {
+                    Ok(()) => {}
+                    Err(Fault::Transient(why)) => {
+                        tracing::debug!(%topic, "the records from before its migration are copied later: {why}");
+                        refiller.sides().iter().for_each(|side| (side.look_up)(from_ref(&topic)));
+                    }
+                    Err(Fault::Lasting(why)) => {
+                        tracing::error!(%topic, "the records from before its migration get no copy: {why}");
+                        pause = RETRY_STOPPED;
+                    }
+                }
+            }
+            refiller.from.close();
+            refiller.to.close();
+        }
+    }
+}
+
+impl Refiller {
+    fn sides(&self) -> [&Side; 2] {
+        [&self.from.side, &self.to.side]
+    }
+
+    /// The partitions without a copy, by topic. A table has taken its records along.
+    fn due(&mut self) -> BTreeMap<Arc<str>, Vec<Log>> {
+        let (view, [from, to], mut due) = (self.link.view(), self.sides(), BTreeMap::<_, Vec<Log>>::new());
+        let left = view.logs.iter().take_while(|_| view.share.leads).filter(|(topic, logs)| {
+            logs.first().is_some_and(|log| log.open().cluster.is_foreign())
+                && !view.copy.excludes(topic)
+                && !view.topics.is_table(topic)
+        });
+        for (topic, logs) in left {
+            for (index, log) in (0..).zip(logs.iter()) {
+                if log.lacks_former_copy([from.id, to.id], from.cluster.ends.start(topic, index).unwrap_or(0))
+                {
+                    due.entry(topic.clone()).or_default().push((topic.clone(), index));
+                }
+            }
+        }
+        self.copies.retain(|(topic, _), _| due.contains_key(topic));
+        due
+    }
+
+    async fn copy_topic(&mut self, topic: &Arc<str>, partitions: &[Log]) -> Result<(), Fault> {
+        let (link, [from, to]) = (self.link.clone(), self.sides().map(|side| side.id));
+        if !link.view().exclusive.contains(&to) {
+            return Err(Fault::Lasting(format!("another chain uses {} too", self.to.side.cluster.name)));
+        } else if partitions.iter().any(|key| link.log(key).own_spans().any(|span| span.cluster != from)) {
+            return Err(Fault::Lasting("they lie on several clusters".into()));
+        }
+        let mut topics = Topics::between(&link, &self.from.side, &self.to.side);
+        topics.create(topic).await?;
+        let ids = link.topic_ids(topic).ok_or_else(|| self.to.side.transient("the topic is new"))?;
+        for key in partitions {
+            self.check_unused(key).await?;
+        }
+        let settings = topics.configure(vec![(topic.clone(), Reach::Both)]).await.remove(topic);
+        let settings = self.from.side.part(settings.map(Ok))??;
+        if let Some(name) =
+            settings.unapplied.or(settings.sets_timestamps.then_some("message.timestamp.type"))
+        {
+            return Err(Fault::Lasting(format!("a copy would differ because of {name}")));
+        }
+        let mut changes = Vec::new();
+        for key in partitions {
+            let known = self.copies.remove(key).filter(|known| known.ids == ids);
+            let (before, mut progress) = (link.log(key), known.unwrap_or_else(|| Progress::new(ids, to)));
+            let outcome = self.copy_partition((key, &before), &mut progress, settings.batch_bytes).await;
+            let after = Some(progress.places.closed(progress.next()));
+            self.copies.insert(key.clone(), progress);
+            outcome?;
+            changes.push(Change {
+                log: key.clone(),
+                clusters: [from, to],
+                before,
+                kept: 0..log::OPEN,
+                after,
+            });
+        }
+        let (reply, stored) = oneshot::channel();
+        (link.around.ask)(Request::Change(changes, reply));
+        stored.await.map_err(|_| Fault::Transient("a switch is in progress".into()))
+    }
+
+    /// The partition must be empty there, or end with an earlier copy.
+    async fn check_unused(&mut self, key: &Log) -> Result<(), Fault> {
+        let offsets = offsets(&mut self.to, key).await?;
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let last = self.to.read(key, offsets.end - 1, 1, false).await?;
+        if last.batches()?.first().is_some_and(|batch| Run::of(&batch.header).is_some()) {
+            return Ok(());
+        }
+        Err(Fault::Lasting(format!(
+            "{} has records of its own: save them, and delete the topic there",
+            self.to.side.cluster.name
+        )))
+    }
+
+    async fn copy_partition(
+        &mut self,
+        (key, log): (&Log, &log::Log),
+        progress: &mut Progress,
+        batch_bytes: usize,
+    ) -> Result<(), Fault> {
+        let (source, mut target) = (offsets(&mut self.from, key).await?, offsets(&mut self.to, key).await?);
+        if target.end < progress.cursor.offset {
+            *progress = Progress::new(progress.ids, self.to.side.id);
+        }
+        let mut rest = log.rest_from(progress.next(), |_| source.start);
+        while !rest.cluster.is_foreign() {
+            progress.place(&rest, &target);
+            let fetched = self.from.read(key, rest.real, usize::MAX, true).await?;
+            self.link.pace(fetched.records.len()).await;
+            let packing = Packing { batch_bytes, longest_gap: progress.places.longest_gap() };
+            let packed = spawn_blocking(move || packing.pack(&fetched, rest.real..rest.end)).await;
+            let packed = packed.map_err(|error| Fault::Lasting(error.to_string()))??;
+            if packed.batches.is_empty() && packed.jump.is_none() {
+                return Err(self.from.side.transient("its records cannot be read"));
+            }
+            for batch in packed.batches {
+                self.write(key, batch, progress).await.inspect_err(|_| progress.cursor.run = None)?;
+            }
+            target.end = progress.cursor.offset;
+            rest = log.rest_from(packed.jump.map_or(progress.next(), |offset| rest.number(offset)), |_| {
+                source.start
+            });
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, key: &Log, batch: Batch, progress: &mut Progress) -> Result<(), Fault> {
+        let (link, size, mut after) = (&self.link, batch.bytes.len(), progress.cursor);
+        let batches = [(key.clone(), after.append(batch.bytes, batch.count, batch.has_fillers))];
+        let (side, mut admin) = self.to.admin(self.to.side.leader(key)?).await?;
+        let (_writing, view) = (link.begin_write().await, link.view());
+        if !view.share.leads || !view.logs.has_left(&key.0) || link.topic_ids(&key.0) != Some(progress.ids) {
+            return Err(side.transient("the topic or the leader has changed"));
+        }
+        let answer = side.ask(admin.produce(&batches, ACKS_MS)).await?.remove(key);
+        if let Some(Err(CallError::Code { code, .. })) = &answer
+            && link.refusals.note(&key.0, *code, size, link.now()) == Some(true)
+        {
+            return Err(side.transient("the topic's settings are being adapted to its history"));
+        }
+        if side.part(answer)? != progress.cursor.offset {
+            return Err(side.transient("a batch has got another offset than expected"));
+        }
+        progress.cursor = after;
+        Ok(())
+    }
+}
+
+impl Progress {
+    fn new(ids: [Uuid; 2], cluster: log::ClusterId) -> Self {
+        Self { ids, places: Places::none(cluster), cursor: Cursor { offset: 0, run: None, shift: 0 } }
+    }
+
+    /// The number behind the last acknowledged copy.
+    fn next(&self) -> i64 {
+        self.cursor.offset + self.cursor.shift
+    }
+
+    /// Begins a place for `rest` behind the `offsets` of the cluster, unless the open one goes on with it.
+    fn place(&mut self, rest: &Span, offsets: &Range<i64>) {
+        if self.places.open().is_none() || (self.next(), self.cursor.offset) != (rest.first, offsets.end) {
+            self.places = self.places.continued(self.next(), rest.first, offsets);
+            self.cursor = Cursor { offset: offsets.end, run: None, shift: rest.first - offsets.end };
+        }
+    }
+}
+
+async fn offsets(brokers: &mut Brokers, key: &Log) -> Result<Range<i64>, Fault> {
+    let found = brokers.offsets(from_ref(key)).await.remove(key);
+    found.ok_or_else(|| brokers.side.transient("no leader reports the partition's offsets"))
+}

@@ -1,0 +1,54 @@
+//! The topics of the active cluster at a planned switch. Only another instance may know the newest ones, or none at all.
+
+use super::{
+    brokers::Brokers,
+    lag,
+    link::{Fault, Link, RETRY},
+};
+use pointsman_core::{cluster::topology::Topic, limits::ENDS_WAIT};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+
+/// [`lag::caught_up`] for all topics that exist now. Clients are waiting, so these are listed while the known ones catch up.
+pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+    let (begun, known) = (Instant::now(), link.source.cluster.topology.load());
+    let listed = async {
+        timeout(patience, list(&link))
+            .await
+            .map_err(|_| "the active cluster does not list its topics".to_owned())
+    };
+    let (listed, ()) = tokio::try_join!(Box::pin(listed), Box::pin(lag::caught_up(link.clone(), patience)))?;
+    let wants = link.view().wants;
+    let is_new = |topic: &Topic| {
+        known.topics.get(&topic.name).is_none_or(|known| known.partitions.len() < topic.partitions.len())
+    };
+    if listed.iter().any(|topic| is_new(topic) && wants(&topic.name)) {
+        link.due.notify_one();
+        Box::pin(lag::caught_up(link, patience.saturating_sub(begun.elapsed()))).await?;
+    }
+    Ok(())
+}
+
+/// Asks one broker after the other. A large cluster needs longer, so the deadline grows.
+async fn list(link: &Link) -> Vec<Topic> {
+    let (mut brokers, mut deadline) = (Brokers::new(&link.source), ENDS_WAIT);
+    loop {
+        for node in link.source.nodes() {
+            match timeout(deadline, ask(link, &mut brokers, node)).await {
+                Ok(Ok(topics)) => return topics,
+                Ok(Err(fault)) => tracing::debug!(?fault, "the topics are listed again"),
+                Err(_) => deadline *= 2,
+            }
+        }
+        sleep(RETRY).await;
+    }
+}
+
+async fn ask(link: &Link, brokers: &mut Brokers, node: i32) -> Result<Vec<Topic>, Fault> {
+    let (side, mut admin) = brokers.admin(node).await?;
+    let mut observed = side.ask(admin.observe(None)).await?;
+    // A broker that lags behind must not take a new topic out of the switch.
+    observed.all_topics = false;
+    side.cluster.topology.merge(&observed, link.now());
+    Ok(observed.topics)
+}

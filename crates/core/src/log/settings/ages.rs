@@ -1,0 +1,33 @@
+//! Limits on the age of a record. They belong to one cluster, and are lifted there while they refuse copies or late records.
+
+use super::{
+    observed::Observed,
+    verdict::{Verdict, Verdicts},
+};
+use crate::log::ClusterId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+const UNLIMITED: &str = "9223372036854775807";
+
+/// The lifted limits of each cluster, with the overrides that they get back.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Lifted(BTreeMap<ClusterId, BTreeMap<String, Option<String>>>);
+
+impl Lifted {
+    /// Adds the verdicts on the limits of one cluster.
+    pub(super) fn judge(&mut self, topic: &Observed, has_refused: bool, verdicts: &mut Verdicts) {
+        let mut lifted = self.0.remove(&topic.cluster).unwrap_or_default();
+        for (name, value) in &topic.age_limits {
+            if has_refused && value.effective() != UNLIMITED {
+                lifted.insert(name.clone(), value.own().map(Into::into));
+                verdicts.0.insert(name.clone(), Verdict::Adapt(UNLIMITED.into()));
+            } else if value.own() != Some(UNLIMITED) {
+                lifted.remove(name);
+            } else if let Some(own) = lifted.get(name).filter(|_| !has_refused) {
+                verdicts.0.insert(name.clone(), Verdict::Follow(own.clone()));
+            }
+        }
+        self.0.extend((!lifted.is_empty()).then_some((topic.cluster, lifted)));
+    }
+}

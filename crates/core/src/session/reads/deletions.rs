@@ -1,0 +1,95 @@
+//! Deletions that have to follow to the copies (`docs/decisions/0050-topic-identity.md`).
+//!
+//! The answer to DeleteTopics waits until they have, so that the client's next topic of that name finds nothing of the former one.
+
+use crate::{
+    Now,
+    limits::COPY_DELETION_WAIT,
+    log::{Deletion, Generation},
+    observe::signal::Signal,
+    session::{ExchangeId, Output, Session, pipeline::exchange::State},
+    snapshot::OneLog,
+    support::error::REQUEST_TIMED_OUT,
+};
+use pointsman_wire::{
+    ApiKey,
+    value::{self, Struct},
+};
+use std::sync::Arc;
+
+/// The first answer of the pipeline, after its deletions were noted.
+#[derive(Debug)]
+pub(super) struct HeldDeletion {
+    id: ExchangeId,
+    until: Now,
+    /// The deleted topics that may have a copy, each with its incarnation.
+    topics: Vec<(Arc<str>, Generation)>,
+}
+
+impl Session {
+    /// Notes what the first answer has deleted, and returns whether it has to wait.
+    #[inline]
+    pub(crate) fn holds_deletion(&mut self, now: Now, out: &mut Output) -> bool {
+        let first = self.pipeline.iter().next().map(|exchange| exchange.rule.key);
+        matches!(first, Some(ApiKey::DELETE_TOPICS | ApiKey::DELETE_RECORDS)) && self.check_deletion(now, out)
+    }
+
+    pub(crate) fn deletion_deadline(&self) -> Option<Now> {
+        self.reads.deletion.as_ref().filter(|held| self.is_first(held.id)).map(|held| held.until)
+    }
+
+    #[cold]
+    fn check_deletion(&mut self, now: Now, out: &mut Output) -> bool {
+        let held = self.reads.deletion.take().filter(|held| self.is_first(held.id));
+        let Some(logs) = self.virtual_cluster.home().one_log.clone().filter(|_| self.has_copies()) else {
+            return false;
+        };
+        let held = held.or_else(|| self.note_deletions(&logs, now, out).map(Box::new));
+        // A switch would take a held answer for a request in flight.
+        let may_wait = !self.awaiting.is_exempt && !self.is_settling() && !self.is_switching();
+        self.reads.deletion = held.filter(|held| may_wait && now < held.until && !held.has_followed(&logs));
+        self.reads.deletion.is_some()
+    }
+
+    /// `None`: there is no answer yet.
+    fn note_deletions(&self, logs: &OneLog, now: Now, out: &mut Output) -> Option<HeldDeletion> {
+        let (id, home) = (self.pipeline.ids().start, logs.clusters.home);
+        let exchange = self.exchange_of(id)?;
+        let frame = match &exchange.state {
+            State::Ready(frame) => frame.clone(),
+            State::Gathered(pieces) => pieces.concat().into(),
+            _ => return None,
+        };
+        let body = frame.slice(frame.len().min(4)..);
+        let (_, answer) = value::decode_response(exchange.rule.key.0, exchange.version, &body).ok()?;
+        // After a timeout the deletion goes on.
+        let is_accepted = |entry: &Struct| matches!(entry.i16("ErrorCode"), 0 | REQUEST_TIMED_OUT);
+        for topic in answer.structs("Topics").filter(|topic| topic.structs("Partitions").any(is_accepted)) {
+            logs.deletions.note(topic.str("Name"), Deletion::Records, None);
+        }
+        let mut topics = Vec::new();
+        for topic in
+            answer.structs("Responses").filter(|topic| is_accepted(topic)).map(|topic| topic.str("Name"))
+        {
+            let incarnation = logs.topics.incarnation(topic);
+            logs.deletions.note(topic, Deletion::Topic, Some((incarnation, home)));
+            if logs.logs.of(topic).is_some() || logs.topics.has_restarted(topic) {
+                topics.push((topic.into(), incarnation));
+            }
+        }
+        if let Some(term) = logs.term(home).filter(|_| !topics.is_empty()) {
+            out.signals
+                .push(Signal::TopologyStale { cluster: term.cluster.name.clone(), topics: Vec::new() });
+        }
+        Some(HeldDeletion { id, until: now + COPY_DELETION_WAIT, topics })
+    }
+}
+
+impl HeldDeletion {
+    fn has_followed(&self, logs: &OneLog) -> bool {
+        self.topics.iter().all(|(topic, incarnation)| {
+            logs.topics.incarnation(topic) != *incarnation
+                && !logs.clusters.live().any(|standby| logs.topics.awaits_deletion(standby, topic))
+        })
+    }
+}
