@@ -93,7 +93,17 @@ fn lag_page(answer: &Value) -> String {
         (topic[column] == "first_copy" && column == "state").then(|| format!("first copy, {percent} %"))
     };
     let page = |standby: &Value| {
-        let columns = ["topic", "state", "partitions", "records", "lag_records", "lag_seconds", "reason"];
+        let columns = [
+            "topic",
+            "state",
+            "partitions",
+            "records",
+            "lag_records",
+            "lag_seconds",
+            "verdict",
+            "flaw",
+            "reason",
+        ];
         let chain = standby["chain"].as_str().map(|name| format!("chain {name}: ")).unwrap_or_default();
         format!(
             "{chain}{}\n\n{}",

@@ -1,5 +1,6 @@
 //! What operators see of `replication: asynchronous`, and `pointsman replication verify`, on two clusters of the sandbox.
 
+use crate::replication::client::Client;
 use crate::support::{
     BINARY,
     ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce_until},
@@ -142,6 +143,8 @@ async fn independent_retention_is_no_difference() {
     let ground = given("delete").await;
     ground.produce("record", 30).await;
     until_copied(&ground, 30);
+    let primary = Client::new(ground.primary.addresses()[0]);
+    block_in_place(|| primary.set(TOPIC, "retention.ms", "1"));
     trim(&ground.primary, 0, 4);
     trim(&ground.secondary, 1, 7);
 

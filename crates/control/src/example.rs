@@ -178,6 +178,8 @@ fn switch(stranded: Stranded) -> SwitchStatus {
 fn standby() -> StandbyCopy {
     let topic = TopicCopy {
         topic: "orders".into(),
+        verdict: pointsman_core::observe::readiness::Verdict::NotReady,
+        flaw: Some(pointsman_core::log::standby::Flaw::FirstCopy),
         state: CopyState::FirstCopy,
         partitions: 3,
         stopped_partitions: 0,
@@ -187,7 +189,20 @@ fn standby() -> StandbyCopy {
         reason: Some("partition 1: timed out".into()),
     };
     let progress = CopyProgress { is_ready: false, commits_age_seconds: Some(1), topics: [topic].into() };
-    StandbyCopy { from: "secondary".into(), cluster: "primary".into(), ..StandbyCopy::of(&progress, 1) }
+    let discarded = vec![pointsman_core::observe::replication::Discarded {
+        cluster: "primary".into(),
+        topic: "orders".into(),
+        partition: 0,
+        records: 2,
+        first_offset: 7,
+        last_offset: 8,
+    }];
+    StandbyCopy {
+        discarded,
+        from: "secondary".into(),
+        cluster: "primary".into(),
+        ..StandbyCopy::of(&progress, 1)
+    }
 }
 
 fn one_log_status(stranded: &Stranded) -> OneLogStatus {

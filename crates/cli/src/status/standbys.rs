@@ -68,6 +68,17 @@ pub(crate) fn standby_words(standby: &Value) -> Vec<String> {
     if let late @ 1.. = number(&standby["late_records"]) {
         lines.push(format!("  about {late} records are only on {cluster}, and follow when it is back"));
     }
+    for of in list(&standby["discarded"]) {
+        lines.push(format!(
+            "  {} records of {}-{} were discarded: offsets {} to {} on {}",
+            of["records"],
+            text(&of["topic"]),
+            of["partition"],
+            of["first_offset"],
+            of["last_offset"],
+            text(&of["cluster"])
+        ));
+    }
     lines
 }
 

@@ -236,7 +236,7 @@ impl Client {
         self.call(DELETE_RECORDS, &patient().with("Topics", topics(of, "Offset", offset)));
     }
 
-    pub(super) fn set(&self, topic: &str, name: &str, value: &str) {
+    pub(crate) fn set(&self, topic: &str, name: &str, value: &str) {
         self.call(ALTER_CONFIGS, &resource(topic, "Configs", configs(&[(name, value)]).into()));
     }
 

@@ -1,17 +1,15 @@
 //! What could make a copy differ from its source without an error.
 
 use super::{
-    client::{batch, until_eq},
+    client::{Client, batch, until_eq},
     world::{COMPACTED, ORDERS, PRIMARY, SECONDARY, TABLE, World},
 };
 use bytes::Bytes;
 use pointsman_core::log::copy::Cursor;
 use pointsman_sandbox::{
-    Action, Injected,
+    Action, ClusterSpec, Injected,
     client::batch::{Record, Stamp, encode},
 };
-use pointsman_wire::value::Struct;
-use std::sync::Arc;
 
 #[test]
 fn the_fillers_of_a_copy_that_lands_after_a_failover_reach_no_client() {
@@ -34,27 +32,41 @@ fn the_fillers_of_a_copy_that_lands_after_a_failover_reach_no_client() {
 }
 
 #[test]
-fn a_copy_stops_if_its_source_has_given_an_offset_to_another_record() {
-    let mut world = World::copied(2, "lost");
-    let replace = |answer: &mut Struct| {
-        for topic in answer.structs_mut("Responses").filter(|topic| topic.str("Topic") == ORDERS.0) {
-            topic
-                .structs_mut("Partitions")
-                .for_each(|partition| partition.set("Records", batch("other", Stamp::NONE)));
-        }
-    };
+fn a_copy_stops_without_topic_ids_if_its_source_has_none_of_its_records() {
+    let mut world =
+        World::with(2, |spec| ClusterSpec { has_topic_ids: spec.name == "primary", ..spec }).start();
+    world.write_copied(ORDERS, "lost");
 
     world.restart(|world| {
-        world.clusters[PRIMARY].inject(Injected {
-            api: 1,
-            broker: None,
-            times: 1_000,
-            action: Action::Alter(Arc::new(replace)),
-        });
+        world.clusters[PRIMARY].truncate(ORDERS.0, 0, 0);
+        world.direct[PRIMARY].write(ORDERS, "other");
     });
 
     world.until_stopped(ORDERS, "may have lost");
-    assert_eq!(world.direct[SECONDARY].read(ORDERS), "lost");
+    assert_eq!([PRIMARY, SECONDARY].map(|cluster| world.direct[cluster].read(ORDERS)), ["other", "lost"]);
+}
+
+#[test]
+fn a_key_that_is_deleted_during_a_long_first_copy_does_not_return() {
+    let mut world = World::new(2);
+    world.direct[PRIMARY].create(TABLE.0, 1, COMPACTED);
+    world.direct[PRIMARY].write(TABLE, "deleted=1");
+    // The copy cannot pass an open transaction.
+    let producer = Client::new(world.clusters[PRIMARY].addresses()[0]);
+    let open = producer.begin(TABLE, "k=0");
+    world.direct[PRIMARY].write(TABLE, &["k=1"; 11_000].join(" "));
+    world = world.start();
+    world.direct[SECONDARY].until_read(TABLE, "deleted=1");
+
+    world.restart(|world| {
+        open.commit();
+        ["deleted=", "last=2"].iter().for_each(|word| _ = world.direct[PRIMARY].write(TABLE, word));
+        world.clusters[PRIMARY].compact_before(TABLE.0, i64::MAX);
+    });
+
+    world.until_ready(SECONDARY);
+    world.switch(SECONDARY);
+    assert_eq!(world.client.read(TABLE), "k=1 last=2");
 }
 
 #[test]

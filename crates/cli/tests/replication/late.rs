@@ -94,7 +94,7 @@ fn the_copy_of_a_late_record_does_not_count_as_a_newer_value() {
 }
 
 #[test]
-fn a_write_that_reaches_the_old_cluster_after_its_copy_has_begun_is_hidden() {
+fn a_resent_write_that_reaches_the_old_cluster_after_its_copy_has_begun_is_hidden() {
     let (world, delayed) = (World::new(2), batch("k=stray", Stamp::NONE));
     world.direct[PRIMARY].create(TABLE.0, 1, &[("cleanup.policy", "compact")]);
     let world = world.start();
@@ -104,27 +104,30 @@ fn a_write_that_reaches_the_old_cluster_after_its_copy_has_begun_is_hidden() {
     world.switch(SECONDARY);
 
     for partition in [ORDERS, TABLE] {
-        world.client.write(partition, "l=2");
-        world.direct[PRIMARY].until_read(partition, "k=1 l=2");
+        world.client.produce(partition, delayed.clone(), None);
+        world.client.write(partition, "k=2");
+        world.direct[PRIMARY].until_read(partition, "k=1 k=stray k=2");
         world.direct[PRIMARY].produce(partition, delayed.clone(), None);
     }
 
-    world.direct[PRIMARY].until_read(TABLE, "k=1 l=2 k=stray k=1 l=2");
-    world.clusters[PRIMARY].compact(TABLE.0);
+    world.direct[PRIMARY].until_read(TABLE, "k=1 k=stray k=2 k=stray k=1 k=stray k=2");
     world.client.write(ORDERS, "m=3");
     world.until_reported(PRIMARY, TABLE, &serde_json::json!({ "state": "following" }));
     world.switch(PRIMARY);
-    assert_eq!([ORDERS, TABLE].map(|of| world.client.numbered(of)), ["0:k=1 1:l=2 2:m=3", "0:k=1 1:l=2"]);
+    world.client.write(TABLE, "m=3");
+    world.clusters[PRIMARY].compact(TABLE.0);
+    assert_eq!(
+        [ORDERS, TABLE].map(|of| world.client.numbered(of)),
+        ["0:k=1 1:k=stray 2:k=2 3:m=3", "2:k=2 3:m=3"]
+    );
 }
 
 #[test]
-fn a_new_write_on_the_old_cluster_stops_its_copy() {
+fn a_write_on_a_cluster_that_was_never_active_stops_its_copy() {
     let world = World::copied(2, "a");
-    world.switch(SECONDARY);
-    world.client.write(ORDERS, "b");
-    world.direct[PRIMARY].until_read(ORDERS, "a b");
 
-    world.direct[PRIMARY].write(ORDERS, "own");
+    world.direct[SECONDARY].write(ORDERS, "own");
 
-    world.until_reported(PRIMARY, ORDERS, &serde_json::json!({ "state": "stopped" }));
+    world.until_stopped(ORDERS, "records of its own");
+    assert_eq!(world.client.read(ORDERS), "a");
 }

@@ -17,6 +17,7 @@ mod mirrored_migrations;
 mod placeholders;
 mod readiness;
 mod records;
+mod returns;
 mod routes;
 mod scattered;
 mod settings;

@@ -35,7 +35,7 @@ impl World {
         self.direct.iter().for_each(|cluster| until_eq(|| cluster.read(to).ends_with(word), &true));
     }
 
-    fn add_peers(&mut self, etcd: &Etcd) {
+    pub(super) fn add_peers(&mut self, etcd: &Etcd) {
         for host in [0, 1].map(host) {
             let keys = format!("on_state_loss: fence, peer_listen: '{host}:0'");
             self.add_instance(&state(std::slice::from_ref(etcd), host, &keys));

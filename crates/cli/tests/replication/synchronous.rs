@@ -12,10 +12,7 @@ use serde_json::Value;
 const PATIENT: &str = "timeout: 20s";
 
 fn configured(clusters: usize, keys: &str) -> World {
-    let mut world = World::new(clusters);
-    world.main =
-        world.main.replace("asynchronous", &format!("synchronous, copy: {{ synchronous: {{ {keys} }} }}"));
-    world
+    World::new(clusters).synchronous(keys)
 }
 
 fn protected(keys: &str) -> World {

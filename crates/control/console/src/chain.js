@@ -86,7 +86,9 @@ function outlook(chain) {
 export function chainCard(of, { status, session, params }) {
   const [last] = of.chain.switches;
   const details = href("virtual-cluster", { virtual_cluster: of.owner.name });
-  const left = unread(of.chain).map(({ records, cluster }) => `${count(records, "record")} on ${cluster}`);
+  const late = (of.chain.one_log?.standbys ?? []).map(({ late_records, cluster }) => ({ records: late_records, cluster }));
+  const waiting = [...unread(of.chain), ...late].filter(({ records }) => records > 0);
+  const left = waiting.map(({ records, cluster }) => `${count(records, "record")} on ${cluster}`);
   const summary = facts({
     Topics: of.owner.routes.flatMap((route) => (route.chain === of.name ? route.topics : [])).join(", "),
     "Last switch": last && html`${switchLink(of, last)}, ${when(last.at_ms)}`,

@@ -12,7 +12,8 @@ const BEHIND = 60;
 const seconds = (n) => (n ? duration(n * 1000) : "0 s");
 
 /** @param {Api.TopicCopy} topic */
-function state({ state, records, lag_records: lag }) {
+function state({ state, flaw, records, lag_records: lag }) {
+  if (state === "following" && flaw) return badge("warn", `following, not ready: ${words(flaw)}`);
   const percent = Math.floor((100 * Math.max(records - lag, 0)) / Math.max(records, 1));
   return badge(TONES[state], state === "first_copy" ? `first copy, ${percent} %` : words(state));
 }
@@ -20,13 +21,16 @@ function state({ state, records, lag_records: lag }) {
 /** @param {Api.StandbyCopy} copy */
 export function copyFacts(copy) {
   if (!copy.state) return facts({ Copy: "not measured yet" });
+  const tone = copy.state === "following" && !copy.ready ? "warn" : TONES[copy.state];
+  const discarded = copy.discarded.map((d) => `${d.topic}-${d.partition}: ${d.first_offset} to ${d.last_offset} on ${d.cluster}`);
   return facts({
-    Copy: copy.reachable ? badge(TONES[copy.state], words(copy.state)) : badge("warn", "waits for quorum"),
+    Copy: copy.reachable ? badge(tone, words(copy.state)) : badge("warn", "waits for quorum"),
     Lag: `${count(copy.lag_records, "record")}, ${seconds(copy.lag_seconds)}`,
     Commits: copy.commits_age_seconds === null ? "not copied yet" : `${seconds(copy.commits_age_seconds)} old`,
     "First copy": copy.first_copy_percent !== null && `${copy.first_copy_percent} %`,
     Stopped: copy.stopped_partitions > 0 && count(copy.stopped_partitions, "partition"),
     Late: copy.late_records > 0 && `about ${count(copy.late_records, "record")} only on ${copy.cluster}`,
+    "Discarded offsets": discarded.join("; "),
   });
 }
 

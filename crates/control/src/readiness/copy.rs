@@ -3,9 +3,10 @@
 use super::kinds::{CHECKPOINTS, COMMITS, COPY_INCOMPLETE, COPY_STOPPED, LAG, LEFT_OUT, PENDING, STATE_COPY};
 use pointsman_core::{
     limits::COPY_SHORT_HISTORY,
+    log::standby::Flaw,
     observe::{
         readiness::Finding,
-        replication::{CopyState, StandbyCopy, TopicCopy},
+        replication::{StandbyCopy, TopicCopy},
         status::OneLogStatus,
     },
 };
@@ -39,25 +40,29 @@ pub(super) fn of_copier(
     let Some(copy) = copy.filter(|of| of.state.is_some() && of.reachable) else {
         return vec![PENDING.found(name, &format!("the copy on {name} is not measured yet"))];
     };
-    let worst = |state| copy.topics.iter().find(|of| of.state == state);
-    let states = [
+    let worst = |flaw| copy.topics.iter().find(|topic| topic.flaw == Some(flaw));
+    let flaws = [
         (
-            CopyState::Stopped,
+            Flaw::Stopped,
             COPY_STOPPED,
             format!("the copy on {name} has stopped in {} of its partitions", copy.stopped_partitions),
         ),
         (
-            CopyState::FirstCopy,
+            Flaw::FirstCopy,
             COPY_INCOMPLETE,
             format!("the first copy on {name} is at {} %", copy.first_copy_percent.unwrap_or(0)),
         ),
-        (CopyState::Rejoining, COPY_INCOMPLETE, format!("{name} is rejoining after a switch")),
+        (Flaw::Rejoining, COPY_INCOMPLETE, format!("{name} is rejoining")),
+        (Flaw::Settings, COPY_STOPPED, format!("{name} would delete records too early")),
+        (Flaw::Unchecked, PENDING, format!("the copy on {name} is not checked yet")),
     ];
-    let mut found = Vec::from_iter(states.iter().filter_map(|(state, kind, what)| {
-        Some(kind.found(name, &format!("{what}; {}", example(worst(*state)?))))
+    let mut found = Vec::from_iter(flaws.iter().filter_map(|(flaw, kind, what)| {
+        Some(kind.found(name, &format!("{what}; {}", example(worst(*flaw)?))))
     }));
     let behind = format!("{name} lacks {} records", copy.lag_records);
-    if let Some(topic) = worst(CopyState::Following).filter(|of| of.lag_seconds > max_lag.as_secs()) {
+    let is_late =
+        |topic: &&TopicCopy| topic.flaw < Some(Flaw::Rejoining) && topic.lag_seconds > max_lag.as_secs();
+    if let Some(topic) = copy.topics.iter().find(is_late) {
         found.push(
             LAG.found(name, &format!("{behind}, and is {} s behind; {}", topic.lag_seconds, example(topic))),
         );

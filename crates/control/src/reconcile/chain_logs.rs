@@ -155,7 +155,7 @@ impl ChainLogs {
             awaits_topics: false,
             seen_live: BTreeMap::new(),
             // A silent cluster may know that a standby has left.
-            sync: in_sync::SyncSet::new(if saved.in_doubt.is_empty() {
+            sync: in_sync::SyncSet::new(&if saved.in_doubt.is_empty() {
                 saved.in_sync
             } else {
                 InSync::default()
@@ -356,7 +356,7 @@ impl ChainLogs {
         }
         if self.clusters.as_ref().is_none_or(|before| before.home != next.clusters.home) {
             self.late = LateRecords::new(now);
-            self.sync.replace(InSync::default());
+            self.sync.replace(&InSync::default());
         }
         (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
         (self.has_switched, self.fault) = (true, None);
@@ -552,7 +552,7 @@ impl ChainLogs {
             passed.retain(|cluster, _| !clusters.is_live(*cluster));
         }
         let stays = clusters.as_ref().map(|of| of.home) == self.clusters.as_ref().map(|of| of.home);
-        let in_sync = if stays { self.sync.decided.clone() } else { InSync::default() };
+        let in_sync = if stays { self.sync.members.decision() } else { InSync::default() };
         SavedLogs {
             ids: self.ids.clone(),
             in_sync,

@@ -18,6 +18,9 @@ use tokio::time::timeout;
 /// How long a leader may wait for its followers: less than [`COPY_REQUEST`].
 pub(super) const ACKS_MS: i32 = 10_000;
 
+/// A broker answers a Fetch without any partition only for this reason (KIP-219). It then delays the next request of that connection.
+pub(super) const THROTTLED: &str = "the fetch quota of Pointsman's user is used up";
+
 pub(super) struct Brokers {
     pub(super) side: Side,
     connections: BTreeMap<i32, Connection>,
@@ -30,6 +33,17 @@ impl Side {
             .load()
             .leader(topic, *index)
             .ok_or_else(|| self.transient("the partition has no leader"))
+    }
+
+    /// −1: it is unknown.
+    pub(super) fn leader_epoch(&self, (topic, index): &Log) -> i32 {
+        let topology = self.cluster.topology.load();
+        let partition = topology.topics.get(topic).zip(usize::try_from(*index).ok());
+        partition.and_then(|(topic, at)| topic.partitions.get(at)).map_or(-1, |partition| partition.epoch)
+    }
+
+    pub(super) fn topic_id(&self, topic: &str) -> Option<uuid::Uuid> {
+        self.cluster.topology.load().topics.get(topic).map(|topic| topic.id)
     }
 
     /// The brokers that the cluster lists.
@@ -178,7 +192,10 @@ impl Brokers {
         let (side, mut admin) = self.admin(self.side.leader(log)?).await?;
         let (wanted, bytes) =
             ([(log.clone(), offset)], i32::try_from(bytes.min(COPY_PARTITION_BYTES)).unwrap_or(0));
-        side.part(side.ask(admin.fetch(&wanted, [bytes; 2], only_committed)).await?.remove(log))
+        let answer = side.ask(admin.fetch(&wanted, [bytes; 2], only_committed)).await?.remove(log);
+        answer
+            .ok_or_else(|| side.transient(THROTTLED))?
             .map(Fetched::from)
+            .map_err(|error| side.fault(&error))
     }
 }

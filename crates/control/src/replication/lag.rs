@@ -1,13 +1,16 @@
-//! How far a standby is behind: for operators, for a failback, and for a planned switch.
+//! How far a standby is behind, and the [verdict](Evidence::flaw) on each topic: for operators, for a failback, and for a planned switch.
 
-use super::link::{Fault, Link, Owner, Partition};
+use super::link::{Link, Owner, Partition};
 use super::topics::{Reach, Topics};
 use crate::kafka::Log;
 use pointsman_core::{
     Now,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
-    log::{self, OPEN, Rule},
-    observe::replication::{CopyProgress, CopyState, TopicCopy},
+    log::{
+        self, OPEN, Places, Rule, Stage,
+        standby::{Evidence, Flaw},
+    },
+    observe::replication::{CopyProgress, TopicCopy},
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -24,7 +27,7 @@ const MARKS: usize = 32;
 
 /// Where the copy of a partition stands.
 struct Standing {
-    state: CopyState,
+    evidence: Evidence,
     /// Whether a switch would serve the copy. Otherwise the records stay on their cluster.
     is_whole: bool,
     /// The numbers at which the copy and the log end.
@@ -33,6 +36,15 @@ struct Standing {
     /// The offsets of the log, and those that the copy lacks.
     records: i64,
     missing: i64,
+}
+
+/// What the partitions of a topic have in common.
+#[derive(Clone, Copy)]
+struct Common {
+    /// Both clusters answer, and have the topics that the log refers to.
+    is_same_topic: bool,
+    unapplied: Option<&'static str>,
+    commits_age: Option<Duration>,
 }
 
 /// The ends of a log that its copy has not reached, each with the time at which the first record after the former one was seen.
@@ -122,22 +134,23 @@ fn first_behind(link: &Link) -> Option<String> {
     for log in topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))) {
         let partition = link.partitions().get(&log).cloned().unwrap_or_default();
         let source = &link.source.cluster.ends;
+        let common = Common::of(link, &log.0);
         let standing = Standing::of(
             link,
             (&log, &link.log(&log)),
-            &partition,
+            (&partition, common),
             [source.start(&log.0, log.1), source.end(&log.0, log.1)],
         );
         let is_checked = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
         if (standing.is_left_out() && link.target.leader(&log).is_ok())
-            || (standing.state == CopyState::Following && standing.missing == 0 && is_checked)
+            || (standing.evidence.flaw().is_none_or(Flaw::is_delay) && standing.missing == 0 && is_checked)
         {
             continue;
         }
         link.take_over(&log);
         first.get_or_insert_with(|| {
-            let why = reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
+            let why = common.reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
             format!(
                 "partition {} of topic {} is not in sync, and lacks {} records{why}",
                 log.1, log.0, standing.missing
@@ -156,15 +169,19 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
     while let Some(&((name, _), _)) = all.peek() {
         let (start, end, logs) =
             (starts.in_topic(name), ends.in_topic(name), logs.of(name).unwrap_or_default());
-        let mut topic = TopicCopy { topic: name.clone(), ..TopicCopy::default() };
+        let (mut topic, common) =
+            (TopicCopy { topic: name.clone(), ..TopicCopy::default() }, Common::of(link, name));
         while let Some((key @ &(_, index), partition)) = all.next_if(|(key, _)| key.0 == *name) {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
-            let standing = Standing::of(link, (key, log), partition, [start(index), end(index)]);
+            let mut standing =
+                Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
             let mut own = before.remove(key).unwrap_or_default();
-            partition.lag = own.lag(&standing, now);
-            is_ready &= standing.is_left_out()
-                || (standing.state == CopyState::Following && partition.lag < COPY_READY_LAG);
-            standing.add_to(&mut topic, index, partition);
+            partition.memory.lag = own.lag(&standing, now);
+            standing.evidence.lag = partition.memory.lag;
+            is_ready &= standing.is_left_out() || standing.evidence.flaw().is_none();
+            standing.add_to(&mut topic, || {
+                common.reason(partition).map(|why| format!("partition {index}: {why}"))
+            });
             marks.extend((!own.0.is_empty()).then(|| (key.clone(), own)));
         }
         topics.push(topic);
@@ -173,8 +190,21 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
     CopyProgress { is_ready, commits_age_seconds, topics: topics.into() }
 }
 
-fn reason(partition: &Partition) -> Option<&String> {
-    partition.fault.as_ref().map(|(Fault::Transient(why) | Fault::Lasting(why))| why)
+impl Common {
+    fn of(link: &Link, topic: &str) -> Self {
+        Self {
+            is_same_topic: link.is_up() && link.topic_ids(topic).is_some(),
+            unapplied: link.policies().get(topic).and_then(|policy| policy.unapplied),
+            commits_age: link.commits_copied.borrow().map(|at| link.now().saturating_sub(at)),
+        }
+    }
+
+    fn reason(&self, partition: &Partition) -> Option<String> {
+        partition
+            .reason()
+            .cloned()
+            .or_else(|| self.unapplied.map(|name| format!("{name} keeps less on the standby")))
+    }
 }
 
 impl Standing {
@@ -182,11 +212,27 @@ impl Standing {
     fn of(
         link: &Link,
         (key, log): (&Log, &log::Log),
-        partition: &Partition,
+        (partition, common): (&Partition, Common),
         [start, end]: [Option<i64>; 2],
     ) -> Self {
         let places = log.places(link.target.id);
         let offset = link.end_of_copy(key, Some(partition));
+        let is_checked = match partition.owner {
+            Owner::Lane => true,
+            // That instance tells the others when its check fails.
+            Owner::Peer => offset.is_some(),
+            Owner::Survey | Owner::Late | Owner::Audit => {
+                partition.cursor.is_some() && partition.fault.is_none()
+            }
+        };
+        let evidence = Evidence {
+            stage: places.map_or(Stage::Absent, Places::stage),
+            needs_operator: partition.need().is_some(),
+            is_checked: is_checked && common.is_same_topic && end.is_some(),
+            has_settings: common.unapplied.is_none(),
+            lag: partition.memory.lag,
+            commits_age: common.commits_age,
+        };
         let copied = places.and_then(|of| {
             Some(of.end(offset.or(of.open().map(|open| open.real))?).min(of.diverged.unwrap_or(OPEN)))
         });
@@ -194,31 +240,26 @@ impl Standing {
         let (first, end) = (log.rest_from(0, start).first, log.open().number(end.unwrap_or(0)));
         let (copied, is_whole) = (copied.unwrap_or(0).max(first), places.is_some_and(|of| of.is_whole));
         let copied = if Rule::Progress.holds() { copied } else { end };
-        let state = match () {
-            () if matches!(partition.fault, Some(Fault::Lasting(_))) => CopyState::Stopped,
-            () if places.is_some_and(|of| of.diverged.is_some()) => CopyState::Rejoining,
-            () if is_whole => CopyState::Following,
-            () => CopyState::FirstCopy,
-        };
         let [records, missing] = [first, copied].map(|from| log.records(from..end, start));
-        Self { state, is_whole, copied, end, records, missing }
+        Self { evidence, is_whole, copied, end, records, missing }
     }
 
-    fn add_to(&self, topic: &mut TopicCopy, index: i32, partition: &Partition) {
-        if self.state > topic.state || topic.reason.is_none() {
-            topic.reason = reason(partition).map(|why| format!("partition {index}: {why}"));
+    fn add_to(&self, topic: &mut TopicCopy, reason: impl FnOnce() -> Option<String>) {
+        let flaw = self.evidence.flaw();
+        if flaw > topic.flaw || topic.reason.is_none() {
+            topic.reason = reason().or(topic.reason.take());
         }
-        (topic.state, topic.lag_seconds) =
-            (topic.state.max(self.state), topic.lag_seconds.max(partition.lag.as_secs()));
+        topic.judge(flaw);
+        topic.lag_seconds = topic.lag_seconds.max(self.evidence.lag.as_secs());
         topic.partitions += 1;
-        topic.stopped_partitions += u32::from(self.state == CopyState::Stopped);
+        topic.stopped_partitions += u32::from(self.evidence.needs_operator);
         topic.records += self.records.unsigned_abs();
         topic.lag_records += self.missing.unsigned_abs();
     }
 
     /// Whether no switch waits for it: it has no copy, and will get none without an operator.
     fn is_left_out(&self) -> bool {
-        self.state == CopyState::Stopped && !self.is_whole
+        self.evidence.needs_operator && !self.is_whole
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
-    link::{Fault, Link, Owner, free_later},
+    link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, Side, free_later},
     synchronous::Staging,
 };
 use crate::kafka::{CallError, Log};
@@ -10,10 +10,12 @@ use pointsman_core::{
     Now,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
     log::{
-        ClusterId, OPEN, Places, Rule, Span,
+        self, ClusterId, OPEN, Places, Rule, Span,
         copy::{Cursor, Fetched, Packed, Packing},
+        standby::Policy,
     },
 };
+use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, task::spawn_blocking, time::sleep};
 use uuid::Uuid;
@@ -54,6 +56,7 @@ pub(super) struct Copying {
     pub(super) packing: Packing,
     /// Of its topic on both clusters. Requests name it by name.
     pub(super) ids: [Uuid; 2],
+    pub(super) checked: Checked,
     /// The source offset at which its first copy may have ended.
     pub(super) history_end: i64,
     /// The lag at which its copy has to begin anew.
@@ -66,7 +69,36 @@ pub(super) struct Copying {
     pub(super) is_synchronous: bool,
 }
 
+/// What the survey has relied on. When one of these changes, it checks the copy again.
+pub(super) struct Checked {
+    /// The leader epoch on the active cluster. In a later one it may have other records at copied offsets.
+    pub(super) epoch: i32,
+    /// The standby's first offset.
+    pub(super) start: i64,
+    pub(super) policy: Policy,
+    pub(super) at: Now,
+}
+
+impl Checked {
+    fn holds(&self, link: &Link, key @ (topic, index): &Log, log: &log::Log) -> bool {
+        let start = |side: &Side| side.cluster.ends.start(topic, *index).unwrap_or(0);
+        let begins_later = |places: &Places| {
+            places.end(start(&link.target)) > log.rest_from(0, link.starts(key, start(&link.source))).first
+        };
+        link.source.leader_epoch(key) <= self.epoch
+            && link.policies().get(topic).is_none_or(|policy| *policy == self.policy)
+            && (start(&link.target) <= self.start || !log.places(link.target.id).is_some_and(begins_later))
+    }
+}
+
 impl Copying {
+    /// The leader epoch of a fetch, if the copy was not checked in it.
+    fn unchecked_epoch(&self, fetched: &Fetched) -> Option<i32> {
+        // Batches of a checked epoch lie before anything that an election has replaced.
+        Some(BatchHeader::parse(&fetched.records)?.partition_leader_epoch)
+            .filter(|epoch| self.rest.end == OPEN && *epoch > self.checked.epoch)
+    }
+
     /// Releases the answers that wait for what is copied.
     fn mark(&self, link: &Link, log: &Log) {
         if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| self.is_synchronous) {
@@ -187,7 +219,7 @@ impl Lane {
         for (log, Packed { jump, .. }) in waiting {
             let Some(&Copying { rest, history_end, .. }) = self.partitions.get(&log) else { continue };
             if jump.is_some() || rest.real >= rest.end.min(history_end) {
-                self.link.edit(&log, |of| of.gap = jump.map(|to| [rest.first, rest.number(to)]));
+                self.link.edit(&log, |of| of.memory.gap = jump.map(|to| [rest.first, rest.number(to)]));
                 self.remove(&log, Ok(()));
             }
         }
@@ -247,10 +279,19 @@ impl Lane {
         let (side, mut admin) = self.source.admin(self.nodes[0]).await?;
         let (mut answers, mut found) =
             (side.ask(admin.await_records(&wanted, bytes, true, WAIT_MS.into())).await?, Vec::new());
+        if answers.is_empty() {
+            // A used-up quota is no fault, and the broker delays the next Fetch for as long as it takes.
+            sleep(RETRY).await;
+            return Ok(found);
+        }
         for (log, offset) in wanted {
             match self.source.side.part(answers.remove(&log)).map(Fetched::from) {
+                Ok(fetched) if let Some(epoch) = self.partitions[&log].unchecked_epoch(&fetched) => {
+                    self.link.edit(&log, |known| known.seen_epoch = Some(epoch));
+                    self.remove(&log, Ok(()));
+                }
                 Ok(fetched) if self.partitions[&log].is_overtaken(&fetched) => {
-                    self.link.edit(&log, |of| of.is_overtaken = true);
+                    self.link.edit(&log, |of| of.memory.is_overtaken = true);
                     self.remove(&log, Ok(()));
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
@@ -322,8 +363,11 @@ impl Lane {
                 && of.kind(link, topic) == self.kind
                 && (view.wants)(topic)
                 && link.partitions().get(log).is_some_and(|known| {
-                    link.owns(&view, log, known) && !known.has_lagged(of.longest_lag, link.now())
+                    link.owns(&view, log, known)
+                        && !known.memory.has_lagged(of.longest_lag, link.now())
+                        && (known.alarm.is_none() || link.now() < of.checked.at + RETRY_STOPPED)
                 })
+                && of.checked.holds(link, log, &spans)
                 && (holder.id == link.source.id
                     || spans.own_spans().any(|span| (span.cluster, span.end) == (holder.id, of.rest.end)))
                 && spans

@@ -4,15 +4,18 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
-    link::{Fault, Hold, Link, Owner, Request},
+    link::{Fault, Hold, Link, Request},
+    partition::Order,
 };
 use crate::kafka::Log;
 use pointsman_core::{
-    limits::{COPY_LATE_BYTES, COPY_REQUEST},
+    limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
         OPEN, Rule, Span,
-        copy::{FetchedBatch, LateRecords},
+        copy::{FetchedBatch, ForeignRecords, LateRecords, Owed},
+        standby::Delivered,
     },
+    observe::replication::Discarded,
 };
 use std::sync::Arc;
 use tokio::{sync::oneshot, time::timeout};
@@ -29,12 +32,12 @@ struct Deliverer {
 /// The late records of a partition on their way.
 struct Delivery {
     log: Log,
-    records: LateRecords,
+    records: Box<dyn Owed>,
     /// They were compared with the active cluster's records before this number.
     compared: i64,
     /// The offset at which that cluster's log begins.
     start: i64,
-    batch_bytes: usize,
+    order: Order,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -46,13 +49,13 @@ pub(super) async fn run(link: Arc<Link>) {
             standby: Brokers::new(&link.target),
             link: link.clone(),
         };
-        let all: Vec<(Log, Owner)> =
-            link.partitions().iter().map(|(log, of)| (log.clone(), of.owner)).collect();
+        let all = Vec::from_iter(
+            link.partitions().iter_mut().filter_map(|(log, known)| Some((log.clone(), *known.order.take()?))),
+        );
         let mut tables = Vec::new();
-        for (log, owner) in all {
-            let Owner::Late(place, is_table, batch_bytes) = owner else { continue };
-            match deliverer.prepare(&log, place, (is_table, batch_bytes)).await {
-                Ok(delivery) if is_table && delivery.records.count() > 0 && Rule::Hold.holds() => {
+        for (log, order) in all {
+            match deliverer.prepare(&log, order).await {
+                Ok(delivery) if order.is_table && delivery.records.count() > 0 && Rule::Hold.holds() => {
                     tables.push(delivery);
                 }
                 Ok(delivery) => link.give_back(&log, deliverer.write(&delivery, None).await),
@@ -70,13 +73,12 @@ pub(super) async fn run(link: Arc<Link>) {
 
 impl Deliverer {
     /// Reads the late records, and compares them with all that the active cluster has got since.
-    async fn prepare(
-        &mut self,
-        log: &Log,
-        place: Span,
-        (is_table, batch_bytes): (bool, usize),
-    ) -> Result<Delivery, Fault> {
-        let mut records = LateRecords::new(place, is_table);
+    async fn prepare(&mut self, log: &Log, order: Order) -> Result<Delivery, Fault> {
+        let Order { place, tail, is_table, .. } = order;
+        let mut records: Box<dyn Owed> = match tail {
+            Some(tail) => Box::new(ForeignRecords::new(place, tail, is_table)),
+            None => Box::new(LateRecords::new(place, is_table)),
+        };
         while let Some(offset) = records.wanted() {
             let holder =
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
@@ -88,8 +90,8 @@ impl Deliverer {
         }
         let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
         let start = self.link.source.part(offsets.map(Ok))?.start;
-        let mut delivery =
-            Delivery { log: log.clone(), compared: records.end(), records, start, batch_bytes };
+        let compared = records.compared_from(self.link.log(log).open().first);
+        let mut delivery = Delivery { log: log.clone(), compared, records, start, order };
         self.compare(&mut delivery).await.map(|()| delivery)
     }
 
@@ -97,7 +99,7 @@ impl Deliverer {
     async fn compare(&mut self, delivery: &mut Delivery) -> Result<(), Fault> {
         let (log, mut ends) = (self.link.log(&delivery.log), None);
         let mut next = delivery.compared;
-        while delivery.records.count() > 0 {
+        while !delivery.records.is_settled() {
             let rest = log.rest_from(next, self.link.starts(&delivery.log, delivery.start));
             if rest.cluster != self.link.source.id {
                 next = self.compare_on_standby(delivery, rest).await?;
@@ -112,8 +114,8 @@ impl Deliverer {
             let batches = fetched.batches()?;
             for batch in batches.iter().filter(|batch| batch.header.base_offset < rest.end) {
                 if is_decided || !batch.header.is_transactional() {
-                    delivery.records.compare(batch)?;
-                } else if delivery.records.shares_key(batch)? {
+                    delivery.records.compare(batch, &rest)?;
+                } else if delivery.order.is_table && delivery.records.shares_key(batch)? {
                     return Err(self.link.source.transient("an open transaction has a key of a late record"));
                 }
             }
@@ -137,7 +139,7 @@ impl Deliverer {
             batches
                 .iter()
                 .filter(|batch| batch.header.base_offset < span.end)
-                .try_for_each(|batch| delivery.records.compare(batch))?;
+                .try_for_each(|batch| delivery.records.compare(batch, &span))?;
         }
         delivery.compared = span.number(span.end);
         Ok(delivery.compared)
@@ -170,11 +172,11 @@ impl Deliverer {
 
     async fn write(
         &mut self,
-        Delivery { log, records, batch_bytes, .. }: &Delivery,
+        Delivery { log, records, order, .. }: &Delivery,
         hold: Option<&Hold>,
     ) -> Result<(), Fault> {
         let link = &self.link;
-        for batch in records.batches(*batch_bytes)? {
+        for batch in records.batches(order.batch_bytes)? {
             let (side, mut admin) = self.active.admin(link.source.leader(log)?).await?;
             let _writing = link.begin_write().await;
             if hold.is_some_and(Hold::is_closed) {
@@ -197,9 +199,36 @@ impl Deliverer {
                 "{count} late records were delivered"
             );
         }
-        link.edit(log, |of| of.delivered = records.end());
+        report_discarded(link, log, &records.discarded());
+        let (end, has_unmatched_keys) = (records.end(), records.has_unmatched_keys());
+        let log_end = order.log_end.filter(|_| end >= order.place.number(order.place.end));
+        link.edit(log, |known| {
+            known.memory.note_delivery(Delivered { end, log_end, has_unmatched_keys }, link.now())
+        });
         Ok(())
     }
+}
+
+fn report_discarded(link: &Link, (topic, partition): &Log, offsets: &[i64]) {
+    let Some((&first_offset, &last_offset)) = offsets.first().zip(offsets.last()) else { return };
+    let (cluster, records) = (link.target.cluster.name.clone(), offsets.len());
+    tracing::warn!(
+        "{records} records of partition {partition} of topic {topic} are discarded, at the offsets {first_offset} to {last_offset} of \
+         {cluster}: Pointsman has not acknowledged them with acks=all. If a producer wrote there directly, read them there"
+    );
+    let report = Discarded {
+        cluster,
+        topic: topic.clone(),
+        partition: *partition,
+        records,
+        first_offset,
+        last_offset,
+    };
+    link.around.discarded.send_modify(|all| {
+        all.retain(|known| *known != report);
+        all.insert(0, report);
+        all.truncate(COPY_DISCARDS);
+    });
 }
 
 fn not_held() -> Fault {

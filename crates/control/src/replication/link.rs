@@ -1,5 +1,7 @@
 //! What the tasks of one copier share with each other, and with the reconcile loop.
 
+pub(super) use super::partition::{Fault, Owner, Partition};
+
 use super::refusals::Refusals;
 use crate::{
     clock::Clock,
@@ -17,12 +19,13 @@ use pointsman_core::{
     groups::{Groups, members::Members},
     limits::{MANY_PARTITIONS, OFFSETS_INTERVAL},
     log::{
-        self, ClusterId, Logs, Places, Span, Topics,
-        copy::{BadBatch, Cursor},
+        self, ClusterId, Logs, Places, Span, Stage, Topics,
+        copy::Cursor,
         settings::Ledger,
+        standby::Policy,
         synchronous::{Marks, Synchronous},
     },
-    observe::replication::CopyProgress,
+    observe::replication::{CopyProgress, Discarded},
 };
 use pointsman_socket::Dialer;
 use std::{
@@ -46,7 +49,7 @@ use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 pub(super) const RETRY: Duration = Duration::from_millis(50);
 const LONGEST_RETRY: Duration = Duration::from_secs(2);
 /// The pause after a fault that needs an operator.
-const RETRY_STOPPED: Duration = Duration::from_secs(10);
+pub(super) const RETRY_STOPPED: Duration = Duration::from_secs(10);
 
 /// How long the leader keeps a partition of another instance, unless it stores a place earlier.
 const TAKEN: Duration = Duration::from_secs(2);
@@ -76,6 +79,8 @@ pub(crate) struct Around {
     pub(crate) members: Arc<Members>,
     /// Two standbys may have the same late records, so only one delivers at a time.
     pub(crate) delivering: Arc<tokio::sync::Mutex<()>>,
+    /// The last reports of all copiers of the chain.
+    pub(crate) discarded: watch::Sender<Vec<Discarded>>,
     pub(crate) clock: Clock,
     /// The copier's own group.
     pub(crate) tasks: Tasks,
@@ -190,6 +195,8 @@ pub(super) struct Link {
     /// Whether one of them has ever had a lasting fault.
     has_stopped: AtomicBool,
     activity: Mutex<Activity>,
+    /// What the last comparison of each topic's settings has found.
+    policies: Mutex<BTreeMap<Arc<str>, Policy>>,
     pub(super) refusals: Refusals,
     /// Wakes the survey.
     pub(super) due: Notify,
@@ -197,6 +204,8 @@ pub(super) struct Link {
     pub(super) failed: Notify,
     /// Wakes the delivery of late records.
     pub(super) late: Notify,
+    /// Wakes the comparison of first copies.
+    pub(super) audits: Notify,
     /// Wakes the copy of commits.
     pub(super) commits_due: Notify,
     /// When the last round began that has copied the commits of all running groups.
@@ -208,67 +217,6 @@ pub(super) struct Link {
     pub(super) restart_at: OnceLock<Now>,
     /// Until when the bytes so far have used up the rate.
     paced: Mutex<Now>,
-}
-
-/// What is known of the copy of a partition. All of it can be read from the clusters again.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Partition {
-    pub(super) owner: Owner,
-    /// When the survey takes it next, or when the fault of another instance expires.
-    pub(super) due: Now,
-    /// The end of the copy, as last checked or acknowledged.
-    pub(super) cursor: Option<Cursor>,
-    /// The numbers of a long gap at the end of the copy.
-    pub(super) gap: Option<[i64; 2]>,
-    /// The late records before this number are delivered.
-    pub(super) delivered: i64,
-    /// The last fault, until the copy gets further.
-    pub(super) fault: Option<Fault>,
-    failures: u32,
-    /// For how long the copy has lacked a record, and when it was last seen as a first copy.
-    pub(super) lag: Duration,
-    pub(super) rebuilt_at: Now,
-    /// The source has compacted old records that the copy lacks.
-    pub(super) is_overtaken: bool,
-    /// Until when the leader works on it in the place of another instance.
-    pub(super) taken_until: Now,
-    /// The largest batch that its topic takes, once a lane has had it.
-    pub(super) batch_bytes: Option<usize>,
-}
-
-/// The task that works on a partition.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Owner {
-    #[default]
-    Survey,
-    Lane,
-    /// Another instance of the fleet.
-    Peer,
-    /// With the place whose records are late, whether the topic is compacted, and the largest batch that it takes.
-    Late(Span, bool, usize),
-}
-
-/// Why the copy of a partition does not go on.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fault {
-    /// It should end by itself.
-    Transient(String),
-    /// It needs an operator, and the text says what to do.
-    Lasting(String),
-}
-
-impl Partition {
-    pub(super) fn has_lagged(&self, longest: Option<Duration>, now: Now) -> bool {
-        longest.is_some_and(|longest| {
-            self.is_overtaken || self.lag.min(now.saturating_sub(self.rebuilt_at)) >= longest
-        })
-    }
-}
-
-impl From<BadBatch> for Fault {
-    fn from(error: BadBatch) -> Self {
-        Self::Lasting(error.to_string())
-    }
 }
 
 impl Side {
@@ -309,6 +257,8 @@ impl Link {
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),
             failed: Notify::new(),
+            audits: Notify::new(),
+            policies: Mutex::default(),
             restart_at: OnceLock::new(),
             source,
             target,
@@ -356,7 +306,7 @@ impl Link {
     pub(super) fn whole_place(&self, log: &Log) -> Option<Span> {
         self.log(log)
             .places(self.target.id)
-            .filter(|of| of.is_whole && of.diverged.is_none())?
+            .filter(|places| places.stage() == Stage::Following)?
             .open()
             .copied()
     }
@@ -408,6 +358,10 @@ impl Link {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(super) fn policies(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Policy>> {
+        self.policies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
         self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -434,7 +388,8 @@ impl Link {
     pub(super) fn owns(&self, view: &View, log: &Log, of: &Partition) -> bool {
         let places = || view.logs.get(&log.0, log.1)?.places(self.target.id);
         let is_steady = || {
-            places().is_some_and(|of| of.open().is_some() && of.diverged.is_none()) && (view.wants)(&log.0)
+            places().is_some_and(|places| matches!(places.stage(), Stage::FirstCopy | Stage::Following))
+                && (view.wants)(&log.0)
         };
         // One process has to have all of a transaction.
         let is_own =

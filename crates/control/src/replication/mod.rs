@@ -2,14 +2,14 @@
 //!
 //! | file | task |
 //! | --- | --- |
-//! | `survey.rs` | finds out where the copy of a partition continues, and has its places stored. `topics.rs` prepares its topic |
+//! | `survey.rs` | runs the state machine of each partition, and carries out its steps. `topics.rs` prepares its topic |
 //! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
-//! | `late.rs` | delivers the records that a failover has left on the standby |
+//! | `late.rs` | delivers the records that only the standby has |
 //! | `commits.rs` | copies committed offsets |
 //! | `deletions.rs` | repeats the deletions of clients |
 //! | `former.rs` | copies what migrated topics have left on the chain to a cluster that lacks it |
-//! | `lag.rs` | says how far the copy is |
 //! | `listing.rs` | finds the newest topics at a planned switch |
+//! | `lag.rs` | says how far the copy is, and gives the verdict on each topic |
 //! | `ends.rs` | finds out where it has ended |
 //! | `supervisor.rs` | ends all of them if one panics |
 //! | `synchronous/` | serves the answers that wait for the copy |
@@ -26,6 +26,7 @@ mod lane;
 mod late;
 mod link;
 mod listing;
+mod partition;
 mod refusals;
 mod share;
 pub(crate) mod standby;
@@ -69,6 +70,7 @@ impl Copier {
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(Box::pin(former::run(link.clone())));
+        tasks.spawn(Box::pin(verify::audit::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);

@@ -56,6 +56,7 @@ impl Standby {
             cluster: self.link.target.cluster.name.clone(),
             reachable: self.link.is_up(),
             late_records: self.late_records(),
+            discarded: self.link.around.discarded.borrow().clone(),
             ..StandbyCopy::of(&self.progress, listed)
         }
     }

@@ -1,27 +1,25 @@
-//! Finds out where the copy of a partition continues: from its stored places, and from the last batch that the standby has.
+//! Runs the [machine](pointsman_core::log::standby) of each partition that no other task has.
 
-mod begin;
-mod resume;
+mod conditions;
+mod questions;
 mod settings;
+mod steps;
 
 use super::{
     brokers::Brokers,
     commits,
-    lane::{Copying, FIRST_IDLE_AFTER, Lanes},
+    lane::Lanes,
     link::{Change, Fault, Link, Owner, Partition, RETRY, Request},
     topics::{Settings, Topics},
 };
 use crate::kafka::Log;
 use pointsman_core::{
     Now,
-    log::{
-        self, Deletion, OPEN, Places, Rule, Span,
-        copy::{Cursor, Fetched, Packing},
-    },
+    log::{self, Deletion},
 };
+use questions::{Before, Next, Subject};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Range,
     sync::Arc,
     time::Duration,
 };
@@ -29,8 +27,6 @@ use tokio::{sync::oneshot, time::sleep};
 
 /// Longest time between two searches for new topics.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// A shorter lag never costs a table its copy, however soon its tombstones expire.
-const REBUILT_AFTER: Duration = Duration::from_secs(60);
 /// Partitions in one round. Their places are stored together.
 const ROUND: usize = 2_000;
 
@@ -48,38 +44,11 @@ struct Survey {
     former_topics: BTreeMap<Arc<str>, Result<bool, Fault>>,
     /// When the settings of each topic were last compared, with any outcome.
     compared: BTreeMap<Arc<str>, Now>,
-    /// The last batches on the standby, as far as they were read together for this round.
-    last_batches: BTreeMap<Log, Fetched>,
-    /// Their counterparts on the active cluster.
-    originals: BTreeMap<Log, Fetched>,
     /// The commits of scattered logs, once this round has needed them.
     entries: Option<Result<commits::Entries, Fault>>,
     settings_at: Now,
     /// When the present round began.
     begun: Now,
-}
-
-/// A partition with its offsets on both clusters.
-#[derive(Clone)]
-struct Found<'a> {
-    link: &'a Link,
-    key: &'a Log,
-    log: log::Log,
-    known: Partition,
-    source: Range<i64>,
-    target: Range<i64>,
-}
-
-/// What follows for a partition.
-enum Next {
-    /// These places have to be stored first.
-    Store(Option<Places>),
-    /// The log no longer needs the spans of the standby, and the copy begins.
-    Release,
-    /// The records of this place are late.
-    Deliver(Span),
-    /// With the rest of the span that comes next, and the longest gap to fill.
-    Copy(Cursor, Span, i64),
 }
 
 pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
@@ -95,8 +64,7 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         compared: BTreeMap::new(),
         begun: Now::ZERO,
         settings_at: Now::ZERO,
-        last_batches: BTreeMap::new(),
-        originals: BTreeMap::new(),
+
         entries: None,
         link: link.clone(),
     };
@@ -164,7 +132,7 @@ impl Survey {
         {
             let owner = if link.owns(&view, log, of) { Owner::Survey } else { Owner::Peer };
             if owner != of.owner || (owner == Owner::Peer && of.due <= link.now()) {
-                (of.owner, of.due, of.cursor, of.fault) = (owner, Now::ZERO, None, None);
+                (of.owner, of.due, of.cursor, of.fault, of.alarm) = (owner, Now::ZERO, None, None, None);
             }
         }
         drop(partitions);
@@ -177,34 +145,50 @@ impl Survey {
             (link.target.look_up)(&unknown);
         }
         self.configured.retain(|topic, _| has_places(topic) && count(topic) > 0);
+        link.policies().retain(|topic, _| count(topic) > 0);
     }
 
     async fn round(&mut self) {
         let link = self.link.clone();
         self.begun = link.now();
         let due = self.create_due().await;
+        let before = Vec::from_iter(due.iter().map(|key| Before::of(&link, key)));
         // In this order a copy cannot seem longer than its source.
         let (mut targets, mut sources) = (self.target.offsets(&due).await, self.source.offsets(&due).await);
         self.configure_round(&targets).await;
-        self.read_last_batches(&targets).await;
-        let mut changes = Vec::new();
-        for key in &due {
-            let outcome = match (sources.remove(key), targets.remove(key)) {
-                (Some(source), Some(target)) => {
-                    let known = link.partitions().get(key).cloned().unwrap_or_default();
-                    self.take(&Found { link: &link, key, log: link.log(key), known, source, target }).await
-                }
-                (None, _) => Err(link.source.transient("no leader reports the partition's offsets")),
-                (_, None) => Err(link.target.transient("no leader reports the partition's offsets")),
-            };
-            match outcome {
-                Ok(change) => changes.extend(change),
-                Err(fault) => link.give_back(key, Err(fault)),
-            }
-        }
-        (self.last_batches, self.originals, self.entries, self.former_topics) = Default::default();
+        let subjects = Vec::from_iter(due.iter().zip(before).filter_map(|(key, before)| {
+            let subject = Subject::new(&link, key, before, [sources.remove(key), targets.remove(key)]);
+            subject.map_err(|fault| link.give_back(key, Err(fault))).ok()
+        }));
+        let changes = Box::pin(self.step_all(subjects)).await;
+        (self.entries, self.former_topics) = Default::default();
         self.store(changes).await;
         self.restore_topics().await;
+    }
+
+    /// Takes one step for each partition, and returns the changes that have to be stored.
+    async fn step_all(&mut self, mut subjects: Vec<Subject>) -> Vec<Change> {
+        let mut changes = Vec::new();
+        while !subjects.is_empty() {
+            let mut asking = Vec::new();
+            for mut subject in subjects {
+                let outcome = match self.decide(&mut subject).await {
+                    Ok(Next::Step(step)) => self.carry_out(&subject, step).await,
+                    Ok(Next::Probe(role, offset)) => {
+                        asking.push((subject, (role, offset)));
+                        continue;
+                    }
+                    Err(fault) => Err(fault),
+                };
+                match outcome {
+                    Ok(change) => changes.extend(change),
+                    Err(fault) => self.link.give_back(&subject.key, Err(fault)),
+                }
+            }
+            subjects = self.probe(asking).await;
+        }
+        changes.sort_by(|a, b| a.log.cmp(&b.log));
+        changes
     }
 
     /// Returns the partitions that are due, after it has created what the standby lacks of them.
@@ -242,110 +226,6 @@ impl Survey {
         due
     }
 
-    /// Hands a partition to the task that goes on with it, or returns the change that has to be stored first.
-    async fn take(&mut self, found: &Found<'_>) -> Result<Option<Change>, Fault> {
-        let (link, key) = (self.link.clone(), found.key);
-        let ids =
-            link.topic_ids(&key.0).ok_or_else(|| Fault::Transient("the topic was created again".into()))?;
-        let before = found.log.places(link.target.id);
-        let is_whole = before.is_some_and(|of| of.is_whole);
-        link.edit(key, |of| {
-            (of.rebuilt_at, of.is_overtaken) = (if is_whole { of.rebuilt_at } else { link.now() }, false);
-        });
-        let next = match before {
-            Some(places @ Places { diverged: Some(at), is_void: true, .. }) => {
-                self.discard(found, places, *at).await?
-            }
-            Some(places @ Places { diverged: Some(at), .. }) => {
-                rejoin(found, places, *at, link.view().topics.is_table(&key.0))
-            }
-            None if !(link.view().wants)(&key.0) => {
-                return Err(Fault::Transient("the topic is excluded".into()));
-            }
-            Some(places)
-                if places.open().is_some()
-                    && found.log.trimmed(link.target.id, &found.target) != found.log =>
-            {
-                Next::Store(Some(places.clone()))
-            }
-            Some(_) if !(link.view().wants)(&key.0) => found.stop("the topic is excluded", None)?,
-            Some(_) if self.configure(&key.0, Now::ZERO).await?.sets_timestamps => {
-                found.stop(begin::SETS_TIMESTAMPS, None)?
-            }
-            Some(places)
-                if places.is_whole && found.known.has_lagged(self.longest_lag(&key.0), link.now()) =>
-            {
-                tracing::warn!(
-                    topic = &*key.0,
-                    partition = key.1,
-                    "the copy begins anew: it was behind for longer than delete.retention.ms"
-                );
-                anew(found)
-            }
-            Some(places) if places.open().is_some() => self.resume(found, places).await?,
-            // The topic has returned from another chain.
-            Some(places) if !places.spans().is_empty() => {
-                continued(found, places, places.end(found.target.end))
-            }
-            _ => self.begin(found).await?,
-        };
-        match next {
-            Next::Store(_) | Next::Release | Next::Deliver(_) if !link.view().share.leads => {
-                link.tell_fleet(key, None);
-                return Err(Fault::Transient("the leader has to store a new place".into()));
-            }
-            Next::Store(after) => return Ok(Some(found.change(found.target.clone(), after))),
-            Next::Release => {
-                let released = Found { log: found.log.trimmed(link.target.id, &(0..0)), ..found.clone() };
-                return Ok(Some(
-                    found.change(0..0, Some(released.first_places(&Places::none(link.target.id)))),
-                ));
-            }
-            Next::Deliver(place) => {
-                // The polls of the cleanup policies may not have reached a new topic yet.
-                let Settings { batch_bytes, tombstones, .. } = self.configure(&key.0, self.begun).await?;
-                let is_table = tombstones.is_some() || link.view().topics.is_table(&key.0);
-                link.edit(key, |of| of.owner = Owner::Late(place, is_table, batch_bytes));
-                link.late.notify_one();
-            }
-            Next::Copy(cursor, rest, longest_gap) => {
-                let packing = Packing {
-                    batch_bytes: self.configure(&key.0, Now::ZERO).await?.batch_bytes,
-                    longest_gap,
-                };
-                let history_end =
-                    if is_whole || rest.cluster != link.source.id { OPEN } else { found.source.end };
-                // The history in a first copy is old too.
-                let is_old = is_whole
-                    && found.known.rebuilt_at == Now::ZERO
-                    && rest.real < found.source.end
-                    && self.is_old(found).await?;
-                self.lanes.add(
-                    &link,
-                    key,
-                    Copying {
-                        rest,
-                        cursor,
-                        packing,
-                        ids,
-                        history_end,
-                        longest_lag: self.longest_lag(&key.0).filter(|_| is_whole),
-                        old_end: if is_old { found.source.end } else { 0 },
-                        active_at: link.now(),
-                        idle_after: FIRST_IDLE_AFTER,
-                        is_synchronous: is_whole && link.covers(&key.0),
-                    },
-                )?;
-            }
-        }
-        Ok(None)
-    }
-
-    /// After this lag the source may have removed tombstones that the copy has not got. Their keys would return at a switch.
-    fn longest_lag(&self, topic: &str) -> Option<Duration> {
-        Some(self.configured.get(topic)?.1.tombstones?.max(REBUILT_AFTER)).filter(|_| Rule::Tombstone.holds())
-    }
-
     /// Creates the topics and partitions with late records that a failover has kept from reaching the active cluster.
     async fn restore_topics(&self) {
         let (link, view) = (&self.link, self.link.view());
@@ -376,85 +256,4 @@ impl Survey {
         let outcome = stored.await.map_err(|_| Fault::Transient("a switch is in progress".into()));
         keys.iter().for_each(|key| self.link.give_back(key, outcome.clone()));
     }
-}
-
-impl Found<'_> {
-    /// The rest of the span with the first record at this number or later.
-    fn rest(&self, number: i64) -> Span {
-        let (standby, polled) = (self.link.target.id, self.link.starts(self.key, self.source.start));
-        self.log
-            .trimmed(standby, &self.target)
-            .rest_from(number, |on| if on == standby { self.target.start } else { polled(on) })
-    }
-
-    /// Ends the copy with these places. Behind a span they stay as they are, or the copy would count as further records.
-    fn stop(&self, why: &str, after: Option<Places>) -> Result<Next, Fault> {
-        match self
-            .log
-            .places(self.link.target.id)
-            .filter(|of| self.log.end_on(of.cluster).is_some() && Rule::ScatteredPlaces.holds())
-        {
-            None => Ok(Next::Store(after)),
-            Some(places) if places.is_whole => Ok(Next::Store(Some(places.partial()))),
-            Some(_) => Err(Fault::Lasting(why.into())),
-        }
-    }
-
-    fn change(&self, kept: Range<i64>, after: Option<Places>) -> Change {
-        let Self { link, key, log, .. } = self;
-        link.edit(key, |of| (of.cursor, of.gap, of.delivered, of.taken_until) = (None, None, 0, Now::ZERO));
-        Change {
-            log: (*key).clone(),
-            clusters: [link.source.id, link.target.id],
-            before: log.clone(),
-            kept,
-            after,
-        }
-    }
-}
-
-/// A standby that may have records from the number `diverged` on. They are delivered, and then hidden.
-fn rejoin(found: &Found<'_>, places: &Places, diverged: i64, is_table: bool) -> Next {
-    let end = places.end(found.target.end);
-    let due = diverged.max(found.known.delivered);
-    // The active cluster took over before it had delivered its own late records. In a table they lie behind the running readers.
-    let passed = found.rest(due);
-    if is_table
-        && passed.cluster == found.link.source.id
-        && passed.end != OPEN
-        && places.open().is_some_and(|open| passed.number(passed.end) < open.first)
-        && places.within(passed.first..passed.number(passed.end)).is_empty()
-    {
-        return Next::Deliver(passed);
-    }
-    let from = due.max(places.end(found.target.start));
-    if !places.within(due..from).is_empty() {
-        tracing::warn!(
-            topic = &*found.key.0,
-            partition = found.key.1,
-            "late records have expired before they could be delivered"
-        );
-    }
-    match places.within(from..end).first() {
-        Some(late) => Next::Deliver(*late),
-        // It has been active with only the last spans of a scattered log.
-        None if !places.is_whole
-            && places.spans().first().is_some_and(|span| span.first > found.rest(0).first) =>
-        {
-            anew(found)
-        }
-        None => continued(found, places, diverged.min(end)),
-    }
-}
-
-/// A new place at the standby's end. The copy is right before the number `valid`.
-fn continued(found: &Found<'_>, places: &Places, valid: i64) -> Next {
-    Next::Store(Some(places.continued(valid, found.rest(valid).first, &found.target)))
-}
-
-/// Hides the copy so far, and begins a first copy.
-fn anew(found: &Found<'_>) -> Next {
-    let none = Places::none(found.link.target.id);
-    let has_span = found.log.trimmed(none.cluster, &found.target).end_on(none.cluster).is_some();
-    if has_span { Next::Store(Some(none)) } else { continued(found, &none, 0) }
 }

@@ -15,6 +15,7 @@ use pointsman_core::{
             CLEANUP_POLICY, Decision, Ledger, Observed, RETENTION_BYTES, RETENTION_MS, Refused,
             TIMESTAMP_TYPE, Verdicts, decide, is_vital,
         },
+        standby::{Policy, Retention},
     },
 };
 use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
@@ -35,8 +36,6 @@ pub(super) struct Settings {
     pub(super) batch_bytes: usize,
     /// Whether it has `LogAppendTime`.
     pub(super) sets_timestamps: bool,
-    /// Whether a replica that lacks records can become its leader.
-    pub(super) may_lose_records: bool,
     /// How long it keeps tombstones; `None`: it is not compacted.
     pub(super) tombstones: Option<Duration>,
     /// A setting by which the standby deletes or compacts records that the active cluster keeps.
@@ -268,6 +267,11 @@ impl Topics {
 }
 
 impl Settings {
+    pub(super) fn policy(&self) -> Policy {
+        let Self { sets_timestamps, tombstones, unapplied, retention: time, is_size_limited, .. } = *self;
+        Policy { sets_timestamps, tombstones, unapplied, retention: Retention { time, is_size_limited } }
+    }
+
     fn new(active: &Observed, decision: &Decision, unapplied: Option<&'static str>) -> Self {
         let value = |name| decision.active.outcome(active, name);
         let policies = [value(CLEANUP_POLICY), decision.ledger.wanted(CLEANUP_POLICY)];
@@ -279,7 +283,6 @@ impl Settings {
             unapplied,
             retention: limit(RETENTION_MS).map(Duration::from_millis),
             is_size_limited: limit(RETENTION_BYTES).is_some(),
-            may_lose_records: value("unclean.leader.election.enable") == Some("true"),
             sets_timestamps: value(TIMESTAMP_TYPE) == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")
                 .and_then(|bytes| bytes.parse().ok())

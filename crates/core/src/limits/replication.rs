@@ -22,6 +22,18 @@ pub const COPY_SHORT_HISTORY: i64 = 10_000;
 pub const COPY_REQUEST: Duration = Duration::from_secs(15);
 /// An automatic failback waits until no partition lags more than this. Ends are polled each second.
 pub const COPY_READY_LAG: Duration = Duration::from_secs(2);
+/// The age up to which the commits on a standby count as current: three reports of a fleet's leader.
+pub const COPY_READY_COMMITS: Duration = Duration::from_secs(15);
+/// A shorter lag never costs a table its copy, however soon its tombstones expire.
+pub const COPY_REBUILT_AFTER: Duration = Duration::from_secs(60);
+/// Batches that a check passes in search of a record. Three copiers can have 15 in flight.
+pub const COPY_PROBES: usize = 16;
+/// Time between two deliveries for a producer that writes to a standby. Each costs the active cluster a producer id.
+pub const COPY_QUIET: Duration = Duration::from_secs(1);
+/// The longest pause of such a producer that a copy waits for. So it causes at most 144 places a day.
+pub const COPY_LONGEST_QUIET: Duration = Duration::from_secs(600);
+/// Reports of discarded records that a chain keeps for its status. The log has all.
+pub const COPY_DISCARDS: usize = 20;
 /// Topics with a deletion that the control plane has not taken yet, which it does each second: at most 30 MB.
 pub const COPY_DELETIONS: usize = 100_000;
 /// Longest wait of the answer to DeleteTopics for the state store and the standbys. Admin clients wait for 30 s or more.

@@ -4,6 +4,7 @@
 
 use super::{ClusterId, OPEN, Span};
 use crate::limits::COPY_FILLED_GAP;
+use pointsman_wire::crc::crc32c;
 use std::ops::Range;
 
 /// What a standby has of a log.
@@ -21,7 +22,57 @@ pub struct Places {
     pub is_void: bool,
 }
 
+/// The stored state of a copy. The numbers are those at which the standby's tail begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Nothing on the standby counts as a copy.
+    Absent,
+    /// The copy has ended, because the topic has left the chain.
+    Closed,
+    /// The history is being copied.
+    FirstCopy,
+    /// The standby has the history, and gets new records.
+    Following,
+    /// After a switch: the tail has records that the log lacks.
+    Late(i64),
+    /// After a synchronous failover: no client of Pointsman is owed the tail.
+    Void(i64),
+    /// Somebody has written to the standby, or one of the two clusters has lost records.
+    Foreign(i64),
+}
+
+/// In [`Span::since`] of the open place this bit marks a foreign tail, and the low bits are its tag. No generation is so high, and a release
+/// that does not know the mark sees late records.
+const FOREIGN: u64 = 1 << 62;
+
 impl Places {
+    /// The state that these fields stand for.
+    pub fn stage(&self) -> Stage {
+        match self.diverged {
+            Some(from) if self.foreign_tail().is_some() => Stage::Foreign(from),
+            Some(from) if self.is_void => Stage::Void(from),
+            Some(from) => Stage::Late(from),
+            None if self.spans.is_empty() => Stage::Absent,
+            None if self.open().is_none() => Stage::Closed,
+            None if self.is_whole => Stage::Following,
+            None => Stage::FirstCopy,
+        }
+    }
+
+    /// The place of a foreign tail, and its tag.
+    pub(super) fn foreign_tail(&self) -> Option<(&Span, u32)> {
+        self.open().and_then(|open| Some((open, u32::try_from(open.since ^ FOREIGN).ok()?)))
+    }
+
+    /// The copy is right before the number `valid`, and a foreign tail begins at `offset`. The time makes its tag unique.
+    #[must_use]
+    pub(super) fn with_foreign_tail(&self, valid: i64, offset: i64, now_ms: i64) -> Self {
+        let tag = crc32c([now_ms, offset, self.cluster.0.into()].map(i64::to_be_bytes).as_flattened());
+        let mut spans = self.within(0..valid.min(self.end(offset)));
+        spans.push(Span { since: FOREIGN | u64::from(tag), ..Span::open(valid, self.cluster, offset) });
+        Self { spans, diverged: Some(valid), ..*self }
+    }
+
     /// A standby that has nothing yet.
     pub fn none(cluster: ClusterId) -> Self {
         Self { cluster, spans: Vec::new(), is_whole: false, diverged: None, is_void: false }

@@ -68,7 +68,7 @@ impl ChainSwitch {
             && (is_new || (target.is_whole && target.diverged.is_none()));
         for late in target.within(copied..end).into_iter().filter(|_| !target.is_void) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.
-            if self.tables.contains(topic) {
+            if self.tables.contains(topic) && target.foreign_tail().is_none() {
                 spans.push(late);
             } else {
                 spans.push(Span { first, ..late });

@@ -37,8 +37,14 @@ pub enum Rule {
     Placement,
     /// The first batch of a producer id goes alone.
     FirstBatch,
-    /// A client's batch that arrives amid a copy is hidden.
+    /// A client's batch that arrives amid a copy is not delivered if the client has resent it.
     Stray,
+    /// Records that are written to a standby directly are delivered.
+    Direct,
+    /// The end of a copy is compared with the active cluster before it goes on.
+    Comparison,
+    /// A standby gets records again that it has deleted too early.
+    History,
     /// Aborted records are not copied.
     Committed,
     /// Fillers take the offsets of gaps.
@@ -87,7 +93,7 @@ static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 38] = [
+    pub const ALL: [(&str, Self); 41] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -105,6 +111,9 @@ impl Rule {
         ("placement", Self::Placement),
         ("first-batch", Self::FirstBatch),
         ("stray", Self::Stray),
+        ("direct", Self::Direct),
+        ("comparison", Self::Comparison),
+        ("history", Self::History),
         ("committed", Self::Committed),
         ("gap", Self::Gap),
         ("filler", Self::Filler),

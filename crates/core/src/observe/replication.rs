@@ -5,9 +5,11 @@ mod standby;
 mod verification;
 
 pub use protection::{NOT_COVERED, Protection, SyncStandby};
-pub use standby::{StandbyCopy, Standbys};
+pub use standby::{Discarded, StandbyCopy, Standbys};
 pub use verification::{Finding, FindingKind, Verdict, Verification};
 
+use super::readiness;
+use crate::log::standby::Flaw;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
@@ -28,6 +30,10 @@ pub struct CopyProgress {
 pub struct TopicCopy {
     /// The topic.
     pub topic: Arc<str>,
+    /// Whether a loss of the active cluster now would keep the guarantees of the mode for this topic.
+    pub verdict: readiness::Verdict,
+    /// The worst reason why it is not `ready`.
+    pub flaw: Option<Flaw>,
     /// The worst state of its partitions.
     pub state: CopyState,
     /// The number of its partitions.
@@ -44,6 +50,22 @@ pub struct TopicCopy {
     pub reason: Option<String>,
 }
 
+impl TopicCopy {
+    /// Takes the flaw of a further partition.
+    pub fn judge(&mut self, flaw: Option<Flaw>) {
+        use readiness::Verdict::{NotReady, Ready, Unknown};
+        self.flaw = self.flaw.max(flaw);
+        (self.verdict, self.state) = match self.flaw {
+            None => (Ready, CopyState::Following),
+            Some(Flaw::Unchecked) => (Unknown, CopyState::Following),
+            Some(Flaw::Commits | Flaw::Lag | Flaw::Settings) => (NotReady, CopyState::Following),
+            Some(Flaw::Rejoining) => (NotReady, CopyState::Rejoining),
+            Some(Flaw::FirstCopy) => (NotReady, CopyState::FirstCopy),
+            Some(Flaw::Stopped) => (NotReady, CopyState::Stopped),
+        };
+    }
+}
+
 /// The state of a copy, from the best to the worst.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -52,7 +74,7 @@ pub enum CopyState {
     /// It has the history, and gets new records.
     #[default]
     Following,
-    /// After a switch: records that only this standby has are delivered before the copy goes on.
+    /// Records that only this standby has are delivered before the copy goes on.
     Rejoining,
     /// Its history is being copied. A failover would leave the records on their cluster.
     FirstCopy,

@@ -4,7 +4,10 @@ use super::{checkpoints::with_checksums, make};
 use crate::rng::Rng;
 use pointsman_core::log::{
     ClusterId, Log, Span,
-    copy::{BadBatch, Fetched, LateRecords, Packing, without_fillers},
+    copy::{
+        BadBatch, Discards, Fetched, ForeignRecords, ForeignTail, LateRecords, Owed, Packing, without_fillers,
+    },
+    standby::Probe,
 };
 use pointsman_wire::{
     BatchHeader,
@@ -46,13 +49,25 @@ fn pack(fetched: &Fetched) -> Result<(), BadBatch> {
 }
 
 fn deliver(fetched: &Fetched, is_table: bool) -> Result<(), BadBatch> {
-    let mut late = LateRecords::new(Span { end: END, ..*Log::new(ClusterId(0)).open() }, is_table);
-    let batches = fetched.batches()?;
+    let (place, batches) = (Span { end: END, ..*Log::new(ClusterId(0)).open() }, fetched.batches()?);
+    let foreign = ForeignTail {
+        tag: 1,
+        first: 0,
+        shared: 0,
+        compared: 0,
+        left_ms: 0,
+        discards: Discards::Transactions,
+    };
     let (tail, newer) = batches.split_at(batches.len().div_ceil(2));
-    tail.iter().try_for_each(|batch| late.add(batch))?;
-    newer.iter().try_for_each(|batch| late.compare(batch))?;
-    let delivered: i32 = late.batches(PACKING.batch_bytes)?.iter().map(|batch| count(batch)).sum();
-    assert_eq!(usize::try_from(delivered), Ok(late.count()));
+    Probe::new(fetched, 1)?;
+    let both: [&mut dyn Owed; 2] =
+        [&mut LateRecords::new(place, is_table), &mut ForeignRecords::new(place, foreign, is_table)];
+    for records in both {
+        tail.iter().try_for_each(|batch| records.add(batch))?;
+        newer.iter().try_for_each(|batch| records.compare(batch, &place))?;
+        let delivered: i32 = records.batches(PACKING.batch_bytes)?.iter().map(|batch| count(batch)).sum();
+        assert_eq!(usize::try_from(delivered), Ok(records.count()));
+    }
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use pointsman_core::{
     config::CopyConfig,
     log::{
         ClusterId,
-        synchronous::{InSync, Marks, RecentBatches, Synchronous, TransactionalTopics, Waits},
+        synchronous::{InSync, Marks, Membership, RecentBatches, Synchronous, TransactionalTopics, Waits},
     },
 };
 use std::{
@@ -17,11 +17,7 @@ use tokio::sync::oneshot;
 /// The decision, and what leads to it.
 #[derive(Default)]
 pub(crate) struct SyncSet {
-    pub(crate) decided: InSync,
-    /// A single instance publishes before it stores. So answers wait for these standbys until this generation is stored.
-    pub(crate) leaving: Vec<(u64, ClusterId)>,
-    /// The generation since which answers have waited for a joining standby without a break.
-    pub(crate) joining: BTreeMap<ClusterId, u64>,
+    pub(crate) members: Membership,
     /// Copiers that wait until all instances have a generation.
     pub(crate) confirming: Vec<(u64, oneshot::Sender<u64>)>,
     /// Standbys that have to leave, with the reason. One that was reported for another term does not.
@@ -43,32 +39,22 @@ pub(crate) struct SyncSet {
 type TermMarks = ((u32, Option<u32>), BTreeMap<ClusterId, Arc<Marks>>);
 
 impl SyncSet {
-    pub(super) fn new(decided: InSync) -> Self {
-        Self { decided, ..Self::default() }
-    }
-
-    /// Since when a standby is in sync for this scope.
-    pub(crate) fn since(&self, standby: ClusterId, scope: Option<u32>) -> Option<u64> {
-        *self.decided.standbys.get(&standby).filter(|_| scope == Some(self.decided.scope))?
+    pub(super) fn new(decided: &InSync) -> Self {
+        Self { members: decided.into(), ..Self::default() }
     }
 
     /// Takes the decision of the leader, or an empty one after a switch.
-    pub(super) fn replace(&mut self, decided: InSync) {
-        if self
-            .decided
-            .standbys
-            .iter()
-            .any(|(id, since)| since.is_some() && !decided.standbys.contains_key(id))
-        {
+    pub(super) fn replace(&mut self, decided: &InSync) {
+        let before = self.members.decision().standbys;
+        if before.iter().any(|(id, since)| since.is_some() && !decided.standbys.contains_key(id)) {
             self.left_ms = Some(Clock::unix_ms());
         }
-        (self.leaving, self.joining, self.confirming, self.behind, self.emptied, self.reasons) =
-            Default::default();
-        self.decided = decided;
+        (self.confirming, self.behind, self.emptied, self.reasons) = Default::default();
+        self.members = decided.into();
     }
 
     pub(super) fn note_emptied(&mut self, standby: ClusterId, topic: &Arc<str>) {
-        if self.decided.standbys.contains_key(&standby) {
+        if self.members.awaited().any(|id| id == standby) {
             self.emptied.push((standby, topic.clone()));
         }
     }
@@ -80,12 +66,11 @@ impl SyncSet {
         copy: &Arc<CopyConfig>,
         clusters: impl Iterator<Item = ClusterId>,
     ) -> Option<Synchronous> {
-        let awaited =
-            Vec::from_iter(self.decided.standbys.keys().copied().chain(self.leaving.iter().map(|of| of.1)));
+        let awaited = Vec::from_iter(self.members.awaited());
         if scope.is_none() && awaited.is_empty() {
             return None;
         }
-        let scope = scope.filter(|own| awaited.is_empty() || *own == self.decided.scope);
+        let scope = scope.filter(|own| awaited.is_empty() || *own == self.members.scope());
         let mut marks = self.marks.lock().unwrap_or_else(PoisonError::into_inner);
         if marks.0 != (term, scope) {
             *marks = ((term, scope), BTreeMap::new());
@@ -96,7 +81,7 @@ impl SyncSet {
             copy: copy.clone(),
             scope,
             marks: marks.1.clone(),
-            in_sync: awaited.iter().copied().filter(|id| self.since(*id, scope).is_some()).collect(),
+            in_sync: awaited.iter().copied().filter(|id| self.members.since(*id, scope).is_some()).collect(),
             awaited,
             recent: self.recent.clone(),
             waits: self.waits.clone(),

@@ -8,6 +8,7 @@ use pointsman_core::{
     fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT},
     log::{ClusterId, Log, Places, SeenDeletions, migration::Placements},
+    observe::replication::Discarded,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,6 +27,7 @@ pub(crate) struct Copiers {
     /// `None`: nothing is copied.
     pub(crate) views: Option<watch::Sender<View>>,
     pub(crate) delivering: Arc<Mutex<()>>,
+    pub(crate) discarded: watch::Sender<Vec<Discarded>>,
     /// A copier waits for a switch in place, to deliver late records of compacted topics.
     pub(crate) hold: Option<oneshot::Sender<Hold>>,
     /// Copiers that wait until their changes of a generation are stored.

@@ -74,7 +74,7 @@ impl ChainLogs {
         // The stored logs lack those of migrated topics.
         self.borrowed = Borrowed::default();
         self.in_doubt.clone_from(&saved.in_doubt);
-        self.sync.replace(saved.in_sync.clone());
+        self.sync.replace(&saved.in_sync);
         self.number_clusters();
         self.merge_passed(saved);
     }

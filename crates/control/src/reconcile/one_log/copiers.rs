@@ -163,6 +163,7 @@ impl Reconciler {
             groups: chain.handover.groups.clone(),
             members: chain.handover.members.clone(),
             delivering: logs.copiers.delivering.clone(),
+            discarded: logs.copiers.discarded.clone(),
             clock: self.around.clock,
             tasks: self.around.tasks.supervised(),
         })

@@ -1,17 +1,14 @@
-//! Chains with `replication: synchronous`: the decisions that a standby is in sync, or no longer is.
-//!
-//! ```text
-//!  out ── a trial has caught up ──▶ joining ── all instances wait, and it has what they answered before ──▶ in sync
-//!   ▲                                  │                                                                       │
-//!   └──────────────────────────────────┴──── too slow, no quorum, another scope, a switch ─────────────────────┘
-//! ```
+//! Chains with `replication: synchronous`: the inputs of their [machine](pointsman_core::log::synchronous::Membership), and its decisions.
 
 use super::super::{chain::Chain, reconciler::Reconciler};
 use crate::{clock::Clock, replication::Vote};
 use pointsman_core::{
     cluster::health::Standing,
     fleet::facts::Fact,
-    log::{ClusterId, Rule, synchronous::Synchronous},
+    log::{
+        ClusterId, Rule,
+        synchronous::{Input, Synchronous, Transition},
+    },
     observe::replication::{NOT_COVERED, Protection, SyncStandby},
 };
 use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
@@ -34,7 +31,7 @@ impl Chain {
     /// Since when a standby has had all that was acknowledged or read.
     pub(super) fn in_sync_since(&self, standby: &str) -> Option<u64> {
         let logs = self.one_log.as_ref()?;
-        logs.sync.since(logs.id(standby)?, self.synchronous_scope())
+        logs.sync.members.since(logs.id(standby)?, self.synchronous_scope())
     }
 
     /// An operator who removes the cluster with the logs from the chain has given it up.
@@ -143,7 +140,7 @@ impl Reconciler {
             .filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
         let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
         let (journal, name, sync) = (logs.journal().filter(|_| follows), logs.name(standby), &mut logs.sync);
-        let reply = match (vote, scope) {
+        let (input, reply) = match (vote, scope) {
             (Vote::Behind(why), _) => {
                 return match journal {
                     Some(journal) => journal.note(Fact::Overdue(term, standby.0, why.into())),
@@ -151,24 +148,20 @@ impl Reconciler {
                 };
             }
             (Vote::Await(_), _) if !agree => return drop(sync.reasons.insert(standby, DISAGREEMENT.into())),
-            (Vote::Await(reply), Some(scope))
-                if sync.leaving.is_empty() && (sync.decided.is_empty() || sync.decided.scope == scope) =>
-            {
-                sync.decided.scope = scope;
-                sync.decided.standbys.entry(standby).or_default();
-                reply
-            }
-            (Vote::InSync(generation, reply), Some(_)) if sync.joining.get(&standby) == Some(&generation) => {
-                tracing::info!(virtual_cluster = id.name(), cluster = &*name, "the standby is in sync");
-                sync.decided.standbys.insert(standby, Some(Clock::unix_ms()));
-                sync.reasons.remove(&standby);
-                reply
+            (Vote::Await(reply), Some(scope)) => (Input::Await { scope }, reply),
+            (Vote::InSync(generation, reply), Some(_)) => {
+                (Input::CaughtUp { generation, now_ms: Clock::unix_ms() }, reply)
             }
             _ => return,
         };
-        let generation = self.decide();
+        let generation = self.generation + 1;
+        let Some(transition) = sync.members.step(standby, input, generation) else { return };
+        if transition == Transition::Joined {
+            tracing::info!(virtual_cluster = id.name(), cluster = &*name, "the standby is in sync");
+            sync.reasons.remove(&standby);
+        }
+        self.decide();
         if let Some(logs) = &mut self.chains[at].one_log {
-            logs.sync.joining.insert(standby, generation);
             logs.sync.confirming.push((generation, reply));
         }
     }
@@ -189,8 +182,7 @@ impl Reconciler {
             self.others().for_each(|(_, report)| logs.sync.transactional.learn(&report.transactional));
         }
         let Some(logs) = &mut self.chains[at].one_log else { return };
-        let has_left =
-            logs.sync.leaving.extract_if(.., |(generation, _)| *generation <= self.stored).count() > 0;
+        let has_left = logs.sync.members.note_stored(self.stored);
         let mut confirming = take(&mut logs.sync.confirming);
         for (generation, reply) in confirming.extract_if(.., |(generation, _)| self.is_confirmed(*generation))
         {
@@ -220,9 +212,9 @@ impl Reconciler {
         );
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return behind };
-        behind.extend(logs.sync.decided.standbys.keys().filter_map(|standby| {
+        behind.extend(logs.sync.members.decision().standbys.keys().filter_map(|standby| {
             let why = match () {
-                () if chain.synchronous_scope() != Some(logs.sync.decided.scope) => {
+                () if chain.synchronous_scope() != Some(logs.sync.members.scope()) => {
                     "the configuration has changed"
                 }
                 () if !self.agree_on_scope(chain) => DISAGREEMENT,
@@ -236,8 +228,9 @@ impl Reconciler {
 
     fn leave_set(&mut self, at: usize, standby: ClusterId, why: String) {
         let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
-        let was = logs.sync.decided.standbys.remove(&standby);
-        if was.flatten().is_some() {
+        let input = Input::Behind { publishes_first: self.fleet.is_none() };
+        let transition = logs.sync.members.step(standby, input, self.generation + 1);
+        if transition == Some(Transition::Left) {
             tracing::warn!(
                 virtual_cluster = id.name(),
                 cluster = &*logs.name(standby),
@@ -246,9 +239,7 @@ impl Reconciler {
             logs.sync.left_ms = Some(Clock::unix_ms());
         }
         logs.sync.reasons.insert(standby, why);
-        logs.sync.joining.remove(&standby);
-        if was.is_some() {
-            logs.sync.leaving.extend(self.fleet.is_none().then_some((self.generation + 1, standby)));
+        if transition.is_some() {
             self.amending.hurry(self.around.clock.now());
             self.decide();
         }

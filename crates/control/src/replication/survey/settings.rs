@@ -80,7 +80,10 @@ impl Survey {
         for (topic, reach) in topics {
             self.compared.insert(topic.clone(), now);
             match outcomes.remove(&topic).filter(|_| reach == Reach::Both) {
-                Some(Ok(settings)) => _ = self.configured.insert(topic, (now, settings)),
+                Some(Ok(settings)) => {
+                    self.link.policies().insert(topic.clone(), settings.policy());
+                    self.configured.insert(topic, (now, settings));
+                }
                 Some(Err(fault)) => drop(self.unconfigured.insert(topic, fault)),
                 // A standby that returns gets its settings before the copy goes on.
                 None => _ = self.configured.remove(&topic),

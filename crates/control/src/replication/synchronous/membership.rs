@@ -4,7 +4,7 @@ use super::{Standby, until, words};
 use crate::{
     kafka::{CallError, Log},
     replication::{
-        brokers::Brokers,
+        brokers::{Brokers, THROTTLED},
         link::{Fault, Vote},
     },
 };
@@ -27,6 +27,15 @@ const REFRESH: Duration = Duration::from_secs(10);
 /// A wait is checked so often within the timeout.
 const CHECKS: u32 = 4;
 const OFFSET_OUT_OF_RANGE: i16 = 1;
+
+/// What the active cluster answers when it is asked for records that somebody waits for.
+#[derive(Clone, Copy)]
+enum Source {
+    /// With the number of its last stable offset.
+    Stable(i64),
+    /// It is alive, and does not let the copier read, for this reason.
+    Withholds(&'static str),
+}
 
 /// On the leader: brings the standby into sync whenever it is not.
 pub(super) async fn join(standby: Standby) {
@@ -59,28 +68,41 @@ pub(super) async fn join(standby: Standby) {
 pub(super) async fn time_waits(standby: Standby) {
     let Standby { link, marks, .. } = &standby;
     // What was wanted at a first check, and how many have followed.
-    let (mut waits, mut was_awaited) = (BTreeMap::<PartitionId, (Wanted, u32)>::new(), false);
+    let (mut waits, mut views) = (BTreeMap::<PartitionId, (Wanted, u32)>::new(), link.around.view.clone());
+    let mut is_awaited = false;
     loop {
-        sleep(standby.timeout() / CHECKS).await;
-        let has_left = std::mem::replace(&mut was_awaited, link.is_awaited()) && !was_awaited;
+        // The marks of a standby that has left may be too high, and it can be back before the next check.
+        let left = views.wait_for(|view| {
+            let now =
+                view.synchronous.as_ref().is_some_and(|present| present.awaited.contains(&link.target.id));
+            std::mem::replace(&mut is_awaited, now) && !now
+        });
+        let Ok(has_left) =
+            timeout(standby.timeout() / CHECKS, left).await.map_or(Ok(false), |left| left.map(|_| true))
+        else {
+            return;
+        };
         marks.forget(|of| has_left || !standby.is_current(of));
-        waits.retain(|of, (wanted, _)| was_awaited && marks.copied(of) < wanted.number);
-        let stable = standby.stable_ends(&waits).await;
+        waits.retain(|of, (wanted, _)| is_awaited && marks.copied(of) < wanted.number);
+        let sources = standby.ask_sources(&waits).await;
         waits.retain(|of, (wanted, checks)| {
             *checks += 1;
-            stable
-                .get(&of.0)
-                .is_some_and(|stable| marks.copied(of) < wanted.number.min(*stable).max(wanted.written))
+            sources.get(&of.0).is_some_and(|source| match source {
+                Source::Stable(stable) => marks.copied(of) < wanted.number.min(*stable).max(wanted.written),
+                Source::Withholds(_) => marks.copied(of) < wanted.number,
+            })
         });
         if let Some((of, _)) = waits.iter().find(|(_, (_, checks))| *checks >= CHECKS) {
-            let why = if marks.copied(of) >= stable[&of.0] {
-                "an open transaction holds back the copy"
-            } else {
-                "the copy is too slow"
+            let why = match sources[&of.0] {
+                Source::Stable(stable) if marks.copied(of) >= stable => {
+                    "an open transaction holds back the copy"
+                }
+                Source::Stable(_) => "the copy is too slow",
+                Source::Withholds(why) => why,
             };
             standby.vote(Vote::Behind(standby.reason(&of.0, why)));
         }
-        for (of, wanted) in marks.wanted().into_iter().filter(|_| was_awaited) {
+        for (of, wanted) in marks.wanted().into_iter().filter(|_| is_awaited) {
             waits.entry(of).or_insert((wanted, 0));
         }
     }
@@ -130,12 +152,12 @@ impl Standby {
     }
 
     fn reason(&self, log @ (topic, index): &Log, otherwise: &str) -> String {
-        let fault = self.link.partitions().get(log).and_then(|of| of.fault.clone()).map(words);
+        let fault = self.link.partitions().get(log).and_then(|known| known.reason().cloned());
         format!("partition {index} of topic {topic}: {}", fault.as_deref().unwrap_or(otherwise))
     }
 
-    /// The numbers of the last stable offsets, where the active cluster answers now and has what is wanted.
-    async fn stable_ends(&self, waits: &BTreeMap<PartitionId, (Wanted, u32)>) -> BTreeMap<Log, i64> {
+    /// Leaves out the partitions for which the active cluster does not answer now, or lacks what is wanted.
+    async fn ask_sources(&self, waits: &BTreeMap<PartitionId, (Wanted, u32)>) -> BTreeMap<Log, Source> {
         let (link, mut led, mut reads) = (&self.link, BTreeMap::<i32, Vec<_>>::new(), JoinSet::new());
         for ((log @ (topic, index), _), (wanted, _)) in waits {
             let start = link.source.cluster.ends.start(topic, *index).unwrap_or(0);
@@ -149,24 +171,27 @@ impl Standby {
             let mut brokers = Brokers::new(&link.source);
             reads.spawn(timeout(self.timeout(), async move {
                 let (side, mut admin) = brokers.admin(node).await?;
-                side.ask(admin.fetch(&wanted, [1; 2], true)).await
+                let answers = side.ask(admin.fetch(&wanted, [1; 2], true)).await;
+                answers.map(|answers| (wanted, answers))
             }));
         }
         let mut found = BTreeMap::new();
         while let Some(read) = reads.join_next().await {
-            let Ok(Ok(Ok(answers))) = read else { continue };
+            let Ok(Ok(Ok((wanted, answers)))) = read else { continue };
+            if answers.is_empty() {
+                found.extend(wanted.into_iter().map(|(log, _)| (log, Source::Withholds(THROTTLED))));
+            }
             for (log, answer) in answers {
                 match answer {
                     Ok(entry) => {
-                        _ = found
-                            .insert(log.clone(), link.log(&log).open().number(Fetched::from(entry).stable));
+                        let stable = link.log(&log).open().number(Fetched::from(entry).stable);
+                        found.insert(log, Source::Stable(stable));
                     }
                     Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }) => {
                         self.marks.forget(|of| of.0 == log);
                     }
-                    // The broker is alive, and will never let the copier read.
                     Err(error) if matches!(link.source.fault(&error), Fault::Lasting(_)) => {
-                        _ = found.insert(log, i64::MAX);
+                        found.insert(log, Source::Withholds("the active cluster refuses the Fetch"));
                     }
                     Err(_) => {}
                 }

@@ -26,7 +26,7 @@ static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Digest {
     pub(super) number: i64,
-    timestamp: i64,
+    pub(super) timestamp: i64,
     key: Option<u64>,
     /// Of key, value and headers.
     content: u64,

@@ -9,8 +9,14 @@ use super::{
     reader::Reader,
 };
 use crate::{clock::Clock, kafka::Log};
-use pointsman_core::log::{self, Places};
-use std::{collections::BTreeMap, ops::Range, slice::from_ref, sync::Arc};
+use pointsman_core::{
+    log::{
+        self, Places, Stage,
+        standby::{Flaw, Policy, Retention},
+    },
+    observe::replication::FindingKind,
+};
+use std::{collections::BTreeMap, ops::Range, slice::from_ref, sync::Arc, time::Duration};
 
 /// Keys whose newer record is searched at a time: about 35 MB.
 const PENDING_KEYS: usize = 400_000;
@@ -19,8 +25,7 @@ pub(super) struct Comparer<'a> {
     link: &'a Link,
     source: Brokers,
     target: Brokers,
-    /// For each topic: its `delete.retention.ms`, if it is compacted.
-    tables: BTreeMap<Arc<str>, Option<i64>>,
+    policies: BTreeMap<Arc<str>, Policy>,
 }
 
 /// A partition at one moment. The fields are read in this order, so that under traffic a copy seems neither too short nor too long.
@@ -38,7 +43,7 @@ impl<'a> Comparer<'a> {
             link,
             source: Brokers::new(&link.source),
             target: Brokers::new(&link.target),
-            tables: BTreeMap::new(),
+            policies: BTreeMap::new(),
         }
     }
 
@@ -80,13 +85,22 @@ impl<'a> Comparer<'a> {
         Ok(outcome)
     }
 
+    /// Compares a copy that no lane has, as far as it goes.
+    pub(super) async fn audit(&mut self, key: &Log) -> Result<Outcome, Fault> {
+        let silent = || Fault::Transient("no leader reports the partition's offsets".into());
+        let bounds = self.bounds(from_ref(key)).await.remove(key).ok_or_else(silent)?;
+        self.read(key, &bounds, bounds.log.places(self.link.target.id).ok_or_else(silent)?).await
+    }
+
     async fn read(&mut self, key: &Log, bounds: &Bounds, places: &Places) -> Result<Outcome, Fault> {
         let Bounds { log, acknowledged, target, source } = bounds;
         let now = i64::try_from(Clock::unix_ms()).unwrap_or(0);
+        let Policy { tombstones, retention, .. } = self.policy(&key.0).await?;
         let rules = Rules {
             copied: places.end(target.end.max(*acknowledged).max(places.open().map_or(0, |open| open.real))),
             end: log.open().number(source.end),
-            expired: self.tombstone_retention(&key.0).await?.map(|ms| now.saturating_sub(ms)),
+            expired: tombstones
+                .map(|time| now.saturating_sub(time.as_millis().try_into().unwrap_or(i64::MAX))),
             pending_keys: PENDING_KEYS,
         };
         let spans = Vec::from_iter(log.active_spans().copied());
@@ -100,60 +114,82 @@ impl<'a> Comparer<'a> {
                 log.records(numbers, |on| if on.is_foreign() { i64::MAX } else { source.start })
                     .unsigned_abs()
             });
-        Ok(match compare(&mut sides, &rules).await? {
-            Outcome::Equal(counts) => Outcome::Equal(Counts { lag, trimmed, ..counts }),
-            different => different,
-        })
+        let counts = match compare(&mut sides, &rules).await? {
+            Outcome::Equal(counts) => counts,
+            different => return Ok(different),
+        };
+        let [active, _] = &mut sides;
+        active.seek(first..first_copied.min(rules.end));
+        while !retention.is_size_limited
+            && let Some(record) = active.next().await?
+        {
+            if retention.keeps(record.timestamp, now) {
+                return Ok(Outcome::Different(
+                    record.number,
+                    FindingKind::Missing,
+                    "the standby has deleted the record too early",
+                ));
+            }
+        }
+        Ok(Outcome::Equal(Counts { lag, trimmed, ..counts }))
     }
 
-    /// `None`: the topic is not compacted. The standby gets both settings from the active cluster.
-    async fn tombstone_retention(&mut self, topic: &Arc<str>) -> Result<Option<i64>, Fault> {
-        const NAMES: [&str; 2] = ["cleanup.policy", "delete.retention.ms"];
-        if !self.tables.contains_key(topic) {
+    /// That of the active cluster, from which the standby gets it.
+    async fn policy(&mut self, topic: &Arc<str>) -> Result<Policy, Fault> {
+        const NAMES: [&str; 4] = ["cleanup.policy", "delete.retention.ms", "retention.ms", "retention.bytes"];
+        if !self.policies.contains_key(topic) {
             let (side, mut admin) = self.source.controller().await?;
             let found = side.ask(admin.settings(from_ref(topic), Some(&NAMES))).await?.pop();
             let settings = side.part(found.map(|(_, settings)| settings))?;
-            let [policy, ms] = NAMES.map(|name| {
+            let [cleanup, tombstones, time, bytes] = NAMES.map(|name| {
                 settings
                     .iter()
                     .find(|of| of.name == name)
                     .and_then(|of| of.value.as_deref())
                     .unwrap_or_default()
             });
-            self.tables
-                .insert(topic.clone(), policy.contains("compact").then(|| ms.parse().unwrap_or(i64::MAX)));
+            let limit = |text: &str| text.parse::<u64>().ok().filter(|_| cleanup.contains("delete"));
+            let policy = Policy {
+                tombstones: cleanup
+                    .contains("compact")
+                    .then(|| Duration::from_millis(tombstones.parse().unwrap_or(u64::MAX))),
+                retention: Retention {
+                    time: limit(time).map(Duration::from_millis),
+                    is_size_limited: limit(bytes).is_some(),
+                },
+                ..Policy::default()
+            };
+            self.policies.insert(topic.clone(), policy);
         }
-        Ok(self.tables[topic])
+        Ok(self.policies[topic])
     }
 }
 
 fn whole(places: Option<&Places>) -> Result<&Places, Fault> {
-    match places.filter(|of| of.open().is_some()) {
-        None => Err("it has no copy"),
-        Some(Places { diverged: Some(_), .. }) => Err("its late records are not delivered yet"),
-        Some(Places { is_whole: false, .. }) => Err("its first copy has not ended"),
-        Some(places) => Ok(places),
+    match places.map(|places| (places, places.stage())) {
+        None | Some((_, Stage::Absent | Stage::Closed)) => Err("it has no copy"),
+        Some((_, Stage::Late(_) | Stage::Void(_) | Stage::Foreign(_))) => {
+            Err("its late records are not delivered yet")
+        }
+        Some((_, Stage::FirstCopy)) => Err("its first copy has not ended"),
+        Some((places, Stage::Following)) => Ok(places),
     }
     .map_err(|why| Fault::Transient(why.into()))
 }
 
 /// A copy that does not get further is equal up to its end, but must not pass.
 fn check_running(link: &Link, key @ (topic, _): &Log, is_behind: bool) -> Result<(), Fault> {
-    let (topics, partitions) = (link.progress.borrow().topics.clone(), link.partitions());
-    match partitions.get(key).and_then(|of| of.fault.as_ref()) {
-        Some(Fault::Lasting(why)) => return Err(Fault::Lasting(format!("its copy has stopped: {why}"))),
-        Some(Fault::Transient(why)) if is_behind => {
-            return Err(Fault::Transient(format!("its copy is failing: {why}")));
-        }
-        _ => {}
+    let (topics, known) =
+        (link.progress.borrow().topics.clone(), link.partitions().get(key).cloned().unwrap_or_default());
+    if let Some(why) = known.need() {
+        return Err(Fault::Lasting(format!("its copy has stopped: {why}")));
+    } else if let Some(why) = known.reason().filter(|_| is_behind) {
+        return Err(Fault::Transient(format!("its copy is failing: {why}")));
     }
-    // Of the partitions that other instances of a fleet copy, only the sums by topic are known.
-    let Ok(at) = topics.binary_search_by(|of| of.topic.cmp(topic)) else { return Ok(()) };
-    let own = partitions.range((topic.clone(), 0)..(topic.clone(), i32::MAX));
-    let stopped = own.filter(|(_, of)| matches!(of.fault, Some(Fault::Lasting(_))));
-    match &topics[at].reason {
-        Some(why) if topics[at].stopped_partitions as usize > stopped.count() => {
-            Err(Fault::Transient(format!("the copy of its topic has stopped: {why}")))
+    // The comparison itself decides on every other flaw.
+    match topics.binary_search_by(|copy| copy.topic.cmp(topic)).map(|at| &topics[at]) {
+        Ok(copy) if copy.flaw == Some(Flaw::Settings) => {
+            Err(Fault::Lasting(copy.reason.clone().unwrap_or_default()))
         }
         _ => Ok(()),
     }

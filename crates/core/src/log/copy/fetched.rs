@@ -122,20 +122,6 @@ impl Fetched {
                 && (header.base_offset > from || header.records_count <= header.last_offset_delta)
         })
     }
-
-    /// The timestamp and the content of the committed record at this offset of its first batch.
-    pub fn record(&self, offset: i64) -> Result<Option<(i64, Vec<u8>)>, BadBatch> {
-        let mut found = None;
-        if let Some(batch) = self.batches()?.first().filter(|batch| batch.is_committed) {
-            batch.each(|record| {
-                if record.offset == offset {
-                    found = Some((record.timestamp, record.content.to_vec()));
-                }
-                Ok(())
-            })?;
-        }
-        Ok(found)
-    }
 }
 
 impl FetchedBatch<'_> {

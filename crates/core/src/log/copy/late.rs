@@ -18,13 +18,68 @@ use pointsman_wire::codec::Codec;
 use pointsman_wire::record::Record;
 use std::collections::BTreeMap;
 
+/// Records of a standby that the log may lack. They are read, compared with the log, and then written.
+pub trait Owed: Send + Sync {
+    /// The offset to read next on the place's cluster; `None`: it has all records, or is full.
+    fn wanted(&self) -> Option<i64>;
+
+    /// Takes the next batch of the place.
+    fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch>;
+
+    /// The number from which on the place has further records to deliver.
+    fn end(&self) -> i64;
+
+    /// The bytes that it holds.
+    fn size(&self) -> usize;
+
+    /// The first number of the log that matters. `term_start`: that of its open span.
+    fn compared_from(&self, term_start: i64) -> i64;
+
+    /// Takes the next batch of the log, and the part of a span that it was read for.
+    fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch>;
+
+    /// Whether no further batch of the log can change anything.
+    fn is_settled(&self) -> bool;
+
+    /// Whether the topic is compacted, and a record with this key is due.
+    fn has_key(&self, key: &[u8]) -> bool;
+
+    /// The number of records that are due.
+    fn count(&self) -> usize;
+
+    /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
+    fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch>;
+
+    /// The offsets of the records that the log lacks, and does not get.
+    fn discarded(&self) -> Vec<i64> {
+        Vec::new()
+    }
+
+    /// Whether a key of the place gets no newer record when the copy goes on behind it.
+    fn has_unmatched_keys(&self) -> bool {
+        false
+    }
+
+    /// Whether a batch has one of the keys that are due. If its transaction is open, nobody knows yet which value is right.
+    fn shares_key(&self, batch: &FetchedBatch<'_>) -> Result<bool, BadBatch> {
+        let mut found = false;
+        if batch.is_committed {
+            batch.each(|record| {
+                found |= record.key().is_some_and(|key| self.has_key(key));
+                Ok(())
+            })?;
+        }
+        Ok(found)
+    }
+}
+
 /// The first late records of one place, as many as are held in memory at a time.
 #[derive(Debug)]
 pub struct LateRecords {
-    place: Span,
+    pub(super) place: Span,
     /// The offset to read next.
     next: i64,
-    records: Vec<Late>,
+    pub(super) records: Vec<Late>,
     bytes: usize,
     /// Only for a compacted topic: the number of each key's last record, until the key has a newer one.
     keys: Option<BTreeMap<Box<[u8]>, i64>>,
@@ -33,15 +88,15 @@ pub struct LateRecords {
 }
 
 #[derive(Debug)]
-struct Late {
-    number: i64,
-    timestamp: i64,
-    content: Box<[u8]>,
+pub(super) struct Late {
+    pub(super) number: i64,
+    pub(super) timestamp: i64,
+    pub(super) content: Box<[u8]>,
     codec: Codec,
 }
 
 impl Late {
-    fn is(&self, record: &Record<'_>) -> bool {
+    pub(super) fn is(&self, record: &Record<'_>) -> bool {
         self.timestamp == record.timestamp && *self.content == *record.content
     }
 }
@@ -57,66 +112,6 @@ impl LateRecords {
             keys: is_table.then(BTreeMap::new),
             delivered: place.first,
         }
-    }
-
-    /// The offset to read next on the place's cluster; `None`: it has all records, or is full.
-    pub fn wanted(&self) -> Option<i64> {
-        (self.next < self.place.end && self.bytes < COPY_LATE_BYTES).then_some(self.next)
-    }
-
-    /// The number from which on the place has further records to deliver.
-    pub fn end(&self) -> i64 {
-        self.place.number(self.next).max(self.delivered)
-    }
-
-    /// The bytes that it holds.
-    pub fn size(&self) -> usize {
-        self.bytes
-    }
-
-    /// Takes the next batch of the place.
-    pub fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
-        let Some(next) = self.wanted() else { return Ok(()) };
-        self.next = batch.end().max(next);
-        if !batch.is_committed || !Rule::Late.holds() {
-            return Ok(());
-        }
-        let codec = batch.codec()?;
-        batch.each(|record| {
-            if (next..self.place.end).contains(&record.offset) && !is_filler(record) {
-                let number = self.place.number(record.offset);
-                self.records.push(Late {
-                    number,
-                    timestamp: record.timestamp,
-                    content: record.content.into(),
-                    codec,
-                });
-                self.bytes += size_of::<Late>() + record.content.len();
-                if let Some((keys, key)) = self.keys.as_mut().zip(record.key()) {
-                    keys.insert(key.into(), number);
-                }
-            }
-            Ok(())
-        })
-    }
-
-    /// Takes a batch that the active cluster has behind the place's first number.
-    pub fn compare(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
-        let former = run::late_end(&batch.header);
-        let own = former.filter(|end| *end <= self.place.number(self.place.end));
-        self.delivered = self.delivered.max(own.unwrap_or(0));
-        // Another standby has delivered these records, and their producer id does not say from which number on.
-        let may_be_late = own.is_none() && Run::is_of_copier(batch.header.producer_id);
-        if !batch.is_committed || self.keys.as_ref().map_or(!may_be_late, BTreeMap::is_empty) {
-            return Ok(());
-        }
-        batch.each(|record| {
-            if may_be_late && self.keys.is_none() {
-                self.note_delivery(record);
-            }
-            self.note_value(record, former, may_be_late);
-            Ok(())
-        })
     }
 
     /// Late records are delivered in order, so only the first one that is due can be this one.
@@ -144,33 +139,6 @@ impl LateRecords {
         }
     }
 
-    /// Whether a batch has one of the keys that are due. If its transaction is open, nobody knows yet which value is right.
-    pub fn shares_key(&self, batch: &FetchedBatch<'_>) -> Result<bool, BadBatch> {
-        let (Some(keys), true) = (&self.keys, batch.is_committed) else { return Ok(false) };
-        let mut found = false;
-        batch.each(|record| {
-            found |= record.key().is_some_and(|key| keys.contains_key(key));
-            Ok(())
-        })?;
-        Ok(found)
-    }
-
-    /// The number of records that are due.
-    pub fn count(&self) -> usize {
-        self.due().len()
-    }
-
-    /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
-    pub fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch> {
-        let (due, mut merger, mut taken) = (self.due(), Merger::new(batch_bytes, 0), 0);
-        due.iter().try_for_each(|late| merger.push(late.timestamp, &late.content, Some(late.codec)))?;
-        let batches = merger.finish()?.into_iter().map(|batch| {
-            taken += batch.count.unsigned_abs() as usize;
-            run::late(batch.bytes, due[taken - 1].number + 1)
-        });
-        Ok(batches.collect())
-    }
-
     fn due(&self) -> Vec<&Late> {
         let last: Option<std::collections::BTreeSet<i64>> =
             self.keys.as_ref().map(|keys| keys.values().copied().collect());
@@ -179,4 +147,96 @@ impl LateRecords {
         };
         self.records.iter().filter(is_due).collect()
     }
+}
+
+impl Owed for LateRecords {
+    fn wanted(&self) -> Option<i64> {
+        (self.next < self.place.end && self.bytes < COPY_LATE_BYTES).then_some(self.next)
+    }
+
+    fn end(&self) -> i64 {
+        self.place.number(self.next).max(self.delivered)
+    }
+
+    fn size(&self) -> usize {
+        self.bytes
+    }
+
+    fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
+        let Some(next) = self.wanted() else { return Ok(()) };
+        self.next = batch.end().max(next);
+        if !batch.is_committed || !Rule::Late.holds() {
+            return Ok(());
+        }
+        let codec = batch.codec()?;
+        batch.each(|record| {
+            if (next..self.place.end).contains(&record.offset) && !is_filler(record) {
+                let number = self.place.number(record.offset);
+                self.records.push(Late {
+                    number,
+                    timestamp: record.timestamp,
+                    content: record.content.into(),
+                    codec,
+                });
+                self.bytes += size_of::<Late>() + record.content.len();
+                if let Some((keys, key)) = self.keys.as_mut().zip(record.key()) {
+                    keys.insert(key.into(), number);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn compare(&mut self, batch: &FetchedBatch<'_>, _: &Span) -> Result<(), BadBatch> {
+        let former = run::late_end(&batch.header);
+        let own = former.filter(|end| *end <= self.place.number(self.place.end));
+        self.delivered = self.delivered.max(own.unwrap_or(0));
+        // Another standby has delivered these records, and their producer id does not say from which number on.
+        let may_be_late = own.is_none() && Run::is_of_copier(batch.header.producer_id);
+        if !batch.is_committed || self.keys.as_ref().map_or(!may_be_late, BTreeMap::is_empty) {
+            return Ok(());
+        }
+        batch.each(|record| {
+            if may_be_late && self.keys.is_none() {
+                self.note_delivery(record);
+            }
+            self.note_value(record, former, may_be_late);
+            Ok(())
+        })
+    }
+
+    fn compared_from(&self, _: i64) -> i64 {
+        self.end()
+    }
+
+    fn is_settled(&self) -> bool {
+        self.count() == 0
+    }
+
+    fn has_key(&self, key: &[u8]) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys.contains_key(key))
+    }
+
+    fn count(&self) -> usize {
+        self.due().len()
+    }
+
+    fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch> {
+        batches(&self.due(), batch_bytes, run::late)
+    }
+}
+
+/// `address` gets each batch with the number behind its last record.
+pub(super) fn batches(
+    due: &[&Late],
+    batch_bytes: usize,
+    address: impl Fn(Vec<u8>, i64) -> Bytes,
+) -> Result<Vec<Bytes>, BadBatch> {
+    let (mut merger, mut taken) = (Merger::new(batch_bytes, 0), 0);
+    due.iter().try_for_each(|late| merger.push(late.timestamp, &late.content, Some(late.codec)))?;
+    let batches = merger.finish()?.into_iter().map(|batch| {
+        taken += batch.count.unsigned_abs() as usize;
+        address(batch.bytes, due[taken - 1].number + 1)
+    });
+    Ok(batches.collect())
 }

@@ -2,6 +2,7 @@
 
 mod fetched;
 mod fillers;
+mod foreign;
 mod late;
 mod pack;
 mod run;
@@ -11,6 +12,7 @@ mod tests;
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
 pub(crate) use fillers::shown_before;
 pub use fillers::{is_filler, without_fillers};
-pub use late::LateRecords;
+pub use foreign::{Discards, ForeignRecords, ForeignTail};
+pub use late::{LateRecords, Owed};
 pub use pack::{Batch, Packed, Packing};
 pub use run::{Cursor, Run};

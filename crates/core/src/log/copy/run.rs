@@ -4,6 +4,7 @@
 //!  63       59   57 56                                                0
 //!   0 0 0 0 1 0  0  f  the offset at which the run begins                 f: it may have fillers
 //!   0 0 0 0 1 0  1  0  the former number after a batch of late records
+//!   0 0 0 0 1 0  1  1  22 bits of a foreign tail's tag, and 34 for its offsets up to the end of the batch
 //! ```
 //!
 //! The producer epoch is a checksum of the shift, so a batch for an outdated place is recognised.
@@ -20,6 +21,8 @@ const VALUE: i64 = (1 << 56) - 1;
 const PLAIN: i64 = 1 << 59;
 const FILLED: i64 = PLAIN | 1 << 56;
 const LATE: i64 = PLAIN | 1 << 57;
+const FOREIGN: i64 = LATE | FILLED;
+const COUNT: i64 = (1 << 34) - 1;
 
 /// Adjacent batches of a copy under one producer id. Their sequence counts from the first offset, so a broker refuses a batch at a wrong
 /// place, and recognises a repeated one.
@@ -49,7 +52,7 @@ impl Run {
 
     /// Whether this producer id is one of the copier's, also for late records.
     pub fn is_of_copier(producer: i64) -> bool {
-        matches!(producer & !VALUE, PLAIN | FILLED | LATE)
+        matches!(producer & !VALUE, PLAIN | FILLED | LATE | FOREIGN)
     }
 
     /// The run of a batch, and the offset that the batch was meant for; `None`: it is no copy.
@@ -96,6 +99,21 @@ pub(super) fn late(batch: Vec<u8>, end: i64) -> Bytes {
 /// The `end` of a [`late`] batch.
 pub(super) fn late_end(header: &BatchHeader) -> Option<i64> {
     (header.producer_id & !VALUE == LATE).then_some(header.producer_id & VALUE)
+}
+
+/// A batch of a foreign tail, of which `count` offsets are delivered with it.
+pub(super) fn foreign(batch: Vec<u8>, tag: u32, count: i64) -> Bytes {
+    addressed(batch, foreign_producer(tag) | (count & COUNT), (0, 0))
+}
+
+/// The `count` of a [`foreign`] batch. It is 0 if that is of another tail.
+pub(super) fn foreign_count(header: &BatchHeader, tag: u32) -> Option<i64> {
+    let id = header.producer_id;
+    (id & !VALUE == FOREIGN).then(|| if id & !COUNT == foreign_producer(tag) { id & COUNT } else { 0 })
+}
+
+fn foreign_producer(tag: u32) -> i64 {
+    FOREIGN | (i64::from(tag) << COUNT.count_ones() & VALUE)
 }
 
 /// The divisor is the largest prime that leaves room for a higher epoch.

@@ -3,12 +3,14 @@
 //! This is what sessions and copiers share. Nothing here copies a record.
 
 mod marks;
+mod membership;
 mod recent;
 #[cfg(test)]
 mod tests;
 mod transactional;
 
 pub use marks::{Errand, Job, Marks, Need, Partition, PartitionId, Wanted};
+pub use membership::{Input, Membership, Transition};
 pub use recent::RecentBatches;
 pub use transactional::TransactionalTopics;
 

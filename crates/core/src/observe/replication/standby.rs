@@ -35,14 +35,34 @@ pub struct StandbyCopy {
     pub lag_seconds: u64,
     /// Offsets that a failover has left only there, as last polled. Their records are delivered when it is back.
     pub late_records: u64,
+    /// The last records that this instance has found on a returning cluster of the chain, and has not delivered.
+    pub discarded: Vec<Discarded>,
     /// The age of its committed offsets; `None`: they were not copied yet.
     pub commits_age_seconds: Option<u64>,
     /// How much it has of all topics that have not stopped; `None`: no topic is in its first copy.
     pub first_copy_percent: Option<u64>,
     /// The number of its topics. Excluded ones do not count.
     pub topics_total: usize,
-    /// The worst first: by state, then by lag. The status and a dry run have at most 20.
+    /// The worst first: by flaw, then by lag. The status and a dry run have at most 20.
     pub topics: Vec<TopicCopy>,
+}
+
+/// Records from before a synchronous failover that only the lost cluster has. They were unacknowledged, had `acks=1`, or bypassed Pointsman.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Discarded {
+    /// The cluster, on which a direct consumer can still read them.
+    pub cluster: Arc<str>,
+    /// The topic.
+    pub topic: Arc<str>,
+    /// The partition.
+    pub partition: i32,
+    /// Their number.
+    pub records: usize,
+    /// The offset of the first one on that cluster.
+    pub first_offset: i64,
+    /// That of the last one.
+    pub last_offset: i64,
 }
 
 impl StandbyCopy {
@@ -50,7 +70,9 @@ impl StandbyCopy {
     pub fn of(progress: &CopyProgress, listed: usize) -> Self {
         let all = || progress.topics.iter();
         let mut worst = Vec::from_iter(all());
-        worst.sort_by_key(|of| Reverse((of.state, of.lag_seconds, of.lag_records, of.reason.is_some())));
+        worst.sort_by_key(|of| {
+            Reverse((of.state, of.flaw, of.lag_seconds, of.lag_records, of.reason.is_some()))
+        });
         Self {
             ready: progress.is_ready,
             state: all().map(|of| of.state).max().or(progress.is_ready.then_some(CopyState::Following)),

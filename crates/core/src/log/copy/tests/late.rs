@@ -18,7 +18,12 @@ fn read(tail: &Partition, first: i64, is_table: bool) -> LateRecords {
 
 /// A delivery that ends after so many small batches.
 fn deliver(mut late: LateRecords, active: &mut Partition, batches: usize) {
-    active.all().batches().unwrap().iter().for_each(|batch| late.compare(batch).unwrap());
+    active
+        .all()
+        .batches()
+        .unwrap()
+        .iter()
+        .for_each(|batch| late.compare(batch, &Span::open(0, ClusterId(1), 0)).unwrap());
     late.batches(200).unwrap().iter().take(batches).for_each(|batch| active.produce(batch));
 }
 

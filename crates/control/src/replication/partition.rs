@@ -1,0 +1,87 @@
+//! What a copier knows of one partition. All of it can be read from the clusters again.
+
+use pointsman_core::{
+    Now,
+    log::{
+        Span,
+        copy::{BadBatch, Cursor, ForeignTail},
+        standby::Memory,
+    },
+};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Partition {
+    pub(super) owner: Owner,
+    /// When the survey takes it next, or when the fault of another instance expires.
+    pub(super) due: Now,
+    /// The end of the copy, as last checked or acknowledged.
+    pub(super) cursor: Option<Cursor>,
+    pub(super) memory: Memory,
+    /// The last fault, until the copy gets further.
+    pub(super) fault: Option<Fault>,
+    pub(super) failures: u32,
+    /// Why it needs an operator although the work goes on.
+    pub(super) alarm: Option<String>,
+    /// Until the delivery takes it.
+    pub(super) order: Option<Box<Order>>,
+    /// A leader epoch that a lane has met before the topology had it.
+    pub(super) seen_epoch: Option<i32>,
+    /// Until when the leader works on it in the place of another instance.
+    pub(super) taken_until: Now,
+    /// The largest batch that its topic takes, once a lane has had it.
+    pub(super) batch_bytes: Option<usize>,
+}
+
+/// The task that works on a partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Owner {
+    #[default]
+    Survey,
+    Lane,
+    /// Another instance of the fleet.
+    Peer,
+    Late,
+    Audit,
+}
+
+/// A [`Step::Deliver`](pointsman_core::log::standby::Step::Deliver).
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Order {
+    pub(super) place: Span,
+    pub(super) tail: Option<ForeignTail>,
+    pub(super) is_table: bool,
+    /// The largest batch that the topic takes.
+    pub(super) batch_bytes: usize,
+    /// Where the log ends, if the standby has nothing behind the place.
+    pub(super) log_end: Option<i64>,
+}
+
+/// Why the copy of a partition does not go on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// It should end by itself.
+    Transient(String),
+    /// It needs an operator, and the text says what to do.
+    Lasting(String),
+}
+
+impl Partition {
+    /// What an operator has to do.
+    pub(super) fn need(&self) -> Option<&String> {
+        match &self.fault {
+            Some(Fault::Lasting(why)) => Some(why),
+            _ => self.alarm.as_ref(),
+        }
+    }
+
+    /// That, or else why it is retried.
+    pub(super) fn reason(&self) -> Option<&String> {
+        self.need().or(self.fault.as_ref().map(|(Fault::Transient(why) | Fault::Lasting(why))| why))
+    }
+}
+
+impl From<BadBatch> for Fault {
+    fn from(error: BadBatch) -> Self {
+        Self::Lasting(error.to_string())
+    }
+}

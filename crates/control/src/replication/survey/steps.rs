@@ -1,0 +1,152 @@
+//! Carries out what the machine has decided.
+
+use super::{Survey, questions::Subject};
+use crate::replication::{
+    lane::{Checked, Copying, FIRST_IDLE_AFTER},
+    link::{Change, Fault, Link, Request, Vote},
+    partition::{Order, Owner},
+};
+use pointsman_core::{
+    Now,
+    log::{
+        OPEN, Places, Span,
+        copy::{Cursor, Packing},
+        standby::{Cause, Halt, Step},
+    },
+};
+
+impl Survey {
+    /// Hands a partition to the task that goes on with it, or returns the change that has to be stored first.
+    pub(super) async fn carry_out(&mut self, subject: &Subject, step: Step) -> Result<Option<Change>, Fault> {
+        let (link, Subject { key, facts, .. }) = (self.link.clone(), subject);
+        if link.topic_ids(&key.0) != Some(subject.ids) {
+            return Err(Fault::Transient("the topic was created again".into()));
+        }
+        let is_whole = facts.places().is_some_and(|places| places.is_whole);
+        link.edit(key, |partition| partition.memory.note_step(is_whole, facts.is_copy_empty(), link.now()));
+        raise_alarm(&link, subject, &step);
+        check_mark(&link, subject, &step);
+        match step {
+            Step::Halt(halt) => return Err(fault(&link, subject, halt)),
+            Step::Copy { cursor, rest, is_old, .. } => self.copy(subject, (cursor, rest), is_old).await?,
+            _ if !link.view().share.leads => {
+                link.tell_fleet(key, None);
+                return Err(Fault::Transient("the leader has to store a new place".into()));
+            }
+            Step::Store { places, kept, cause } => {
+                cause.inspect(|cause| report(&link, subject, *cause));
+                link.edit(key, |partition| {
+                    (partition.cursor, partition.taken_until) = (None, Now::ZERO);
+                    partition.memory.note_store();
+                });
+                let (log, before) = (key.clone(), facts.log.clone());
+                return Ok(Some(Change {
+                    log,
+                    clusters: [facts.active, facts.standby],
+                    before,
+                    kept,
+                    after: places,
+                }));
+            }
+            Step::Deliver { place, tail, is_table } => {
+                let batch_bytes = self.configure(&key.0, self.begun).await?.batch_bytes;
+                let is_last = (place.cluster, place.end) == (facts.standby, facts.target.end);
+                let log_end = is_last.then(|| facts.log.open().number(facts.source.end));
+                let order = Some(Box::new(Order { place, tail, is_table, batch_bytes, log_end }));
+                link.edit(key, |partition| (partition.owner, partition.order) = (Owner::Late, order));
+                link.late.notify_one();
+            }
+            Step::Audit => {
+                link.edit(key, |partition| partition.owner = Owner::Audit);
+                link.audits.notify_one();
+            }
+        }
+        Ok(None)
+    }
+
+    async fn copy(
+        &mut self,
+        subject: &Subject,
+        (cursor, rest): (Cursor, Span),
+        is_old: bool,
+    ) -> Result<(), Fault> {
+        let (link, Subject { key, facts, ids, before }) = (self.link.clone(), subject);
+        let settings = self.configure(&key.0, Now::ZERO).await?;
+        let (policy, is_whole) = (settings.policy(), facts.places().is_some_and(|places| places.is_whole));
+        let copying = Copying {
+            rest,
+            cursor,
+            packing: Packing {
+                batch_bytes: settings.batch_bytes,
+                longest_gap: facts.places().map_or(0, Places::longest_gap),
+            },
+            ids: *ids,
+            checked: Checked { epoch: before.epoch, start: facts.target.start, policy, at: link.now() },
+            history_end: if is_whole || rest.cluster != facts.active { OPEN } else { facts.source.end },
+            longest_lag: policy.longest_lag().filter(|_| is_whole),
+            old_end: if is_old { facts.source.end } else { 0 },
+            active_at: link.now(),
+            idle_after: FIRST_IDLE_AFTER,
+            is_synchronous: is_whole && facts.is_synchronous,
+        };
+        self.lanes.add(&link, key, copying)
+    }
+}
+
+/// An alarm stands while the work goes on, and ends only with a step that no longer finds its cause.
+fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
+    let (cluster, before) =
+        (&*link.target.cluster.name, link.partitions().get(key).and_then(|known| known.alarm.clone()));
+    let alarm = match step {
+        Step::Halt(halt @ Halt::DirectWriter) => Some(halt.to_string()),
+        Step::Copy { lacks: Some(numbers), .. } => Some(format!(
+            "{cluster} has deleted records before offset {} that have not expired: delete the topic there to copy it again, or give \
+             them up with DeleteRecords",
+            numbers.end
+        )),
+        Step::Deliver { .. } | Step::Halt(Halt::OpenTransaction(_)) => before.clone(),
+        _ => None,
+    };
+    if let Some(why) = &alarm {
+        if alarm != before {
+            tracing::error!(cluster, topic = &*key.0, partition = key.1, "the copy needs an operator: {why}");
+        }
+        link.tell_fleet(key, Some(why));
+    }
+    link.edit(key, |partition| partition.alarm = alarm);
+}
+
+/// A standby is not in sync if it has less than answers have relied on.
+fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &Step) {
+    let proved = match step {
+        Step::Copy { rest, .. } => rest.first,
+        Step::Store { places: Some(places), .. } => places.diverged.unwrap_or(places.end(facts.target.end)),
+        _ => return,
+    };
+    if let Some((synchronous, marks)) = link.synchronous.as_ref().filter(|_| proved < before.mark) {
+        marks.forget(|(partition, _)| partition == key);
+        let why =
+            format!("partition {} of topic {}: the clusters differ from offset {proved} on", key.1, key.0);
+        (link.around.ask)(Request::Vote(synchronous.term, link.target.id, Vote::Behind(why)));
+    }
+}
+
+fn fault(link: &Link, subject: &Subject, halt: Halt) -> Fault {
+    match halt {
+        Halt::Occupied => Fault::Lasting(format!("{} {halt}", link.target.cluster.name)),
+        Halt::Excluded if subject.facts.places().is_none() => Fault::Transient(halt.to_string()),
+        Halt::Excluded | Halt::SetsTimestamps | Halt::Stranger | Halt::Unrelated => {
+            Fault::Lasting(halt.to_string())
+        }
+        Halt::OpenTransaction(_) | Halt::Undecided | Halt::DirectWriter => Fault::Transient(halt.to_string()),
+    }
+}
+
+fn report(link: &Link, Subject { key: (topic, partition), .. }: &Subject, cause: Cause) {
+    let cluster = &*link.target.cluster.name;
+    match cause {
+        Cause::Halt(Halt::Excluded) => {}
+        Cause::Halt(_) => tracing::error!(cluster, %topic, partition, "{cause}"),
+        _ => tracing::warn!(cluster, %topic, partition, "{cause}"),
+    }
+}

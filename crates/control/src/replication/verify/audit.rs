@@ -1,0 +1,27 @@
+//! Compares a table at the end of a first copy that has taken longer than its source keeps tombstones.
+
+use super::{compare::Outcome, partitions::Comparer};
+use crate::replication::link::{Link, Owner};
+use pointsman_core::observe::replication::FindingKind;
+use std::sync::Arc;
+
+pub(in crate::replication) async fn run(link: Arc<Link>) {
+    loop {
+        link.audits.notified().await;
+        let due = Vec::from_iter(
+            link.partitions()
+                .iter()
+                .filter(|(_, partition)| partition.owner == Owner::Audit)
+                .map(|(key, _)| key.clone()),
+        );
+        let mut comparer = Comparer::new(&link);
+        for key in due {
+            let outcome = comparer.audit(&key).await.map(|outcome| {
+                let is_sound = !matches!(outcome, Outcome::Different(_, FindingKind::Extra, _));
+                link.edit(&key, |partition| partition.memory.note_audit(is_sound, link.now()));
+            });
+            link.take_over(&key);
+            link.give_back(&key, outcome);
+        }
+    }
+}

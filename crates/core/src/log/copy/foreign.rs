@@ -1,0 +1,220 @@
+//! The tail of a standby whose numbers mean other records in the log: direct writes, or copies of what the active cluster has lost.
+//!
+//! One rule covers both: what the log lacks is produced on the active cluster. The producer id of each delivery says how far it has got.
+
+use super::{
+    fetched::{BadBatch, FetchedBatch},
+    late::{Late, LateRecords, Owed, batches},
+    run::{self, Run},
+};
+use crate::log::{Rule, Span};
+use bytes::Bytes;
+use pointsman_wire::{crc::crc32c, record::Record};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// How long before a switch a batch in flight may have been made: more than the default `delivery.timeout.ms` of Java and librdkafka.
+const IN_FLIGHT_MS: i64 = 600_000;
+/// How far the clock of a transactional producer may be ahead.
+const SKEW_MS: i64 = 10_000;
+
+/// What is known of such a tail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ForeignTail {
+    /// Tells its deliveries from those of other tails.
+    pub tag: u32,
+    /// The number that the places give its first offset.
+    pub first: i64,
+    /// The copy will go on at this number.
+    pub shared: i64,
+    /// The records that are due were written after those of the log before this number.
+    pub compared: i64,
+    /// When clients left the standby, in Unix time.
+    pub left_ms: i64,
+    /// Which batches from before that time are owed to nobody.
+    pub discards: Discards,
+}
+
+/// With synchronous replication a client has got no acknowledgement for what the log lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Discards {
+    /// The replication is asynchronous.
+    Nothing,
+    /// An application repeats a transaction with new records, which nobody could recognise.
+    Transactions,
+    /// The standby was lost while the present cluster was in sync.
+    Everything,
+}
+
+/// The first records of such a tail, as many as are held in memory at a time.
+#[derive(Debug)]
+pub struct ForeignRecords {
+    read: LateRecords,
+    tail: ForeignTail,
+    is_table: bool,
+    /// One for each record of `read`.
+    notes: Vec<Note>,
+    /// The producers that have written after clients left. All their records are direct ones.
+    direct: BTreeSet<i64>,
+    /// The records that were not found in the log, by timestamp and checksum.
+    unseen: BTreeMap<(i64, u32), VecDeque<usize>>,
+    /// Of a table: the last record of each key.
+    keys: BTreeMap<Box<[u8]>, usize>,
+    /// The records before this number were delivered.
+    delivered: i64,
+    has_older_match: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Note {
+    producer: i64,
+    /// It is a copy, or was made before clients left. So it may be in the log, and is older than what the copy lacks.
+    is_old: bool,
+    may_be_void: bool,
+    /// The log has it, or a newer value of its key.
+    is_covered: bool,
+}
+
+impl ForeignRecords {
+    /// None yet, of a closed place.
+    pub fn new(place: Span, tail: ForeignTail, is_table: bool) -> Self {
+        let (notes, direct, unseen, keys) = Default::default();
+        let read = LateRecords::new(place, false);
+        Self {
+            read,
+            tail,
+            is_table,
+            notes,
+            direct,
+            unseen,
+            keys,
+            delivered: place.first,
+            has_older_match: false,
+        }
+    }
+
+    fn is_void(&self, note: &Note) -> bool {
+        note.may_be_void && !self.direct.contains(&note.producer)
+    }
+
+    /// The records that the log lacks.
+    fn lacking(&self) -> impl Iterator<Item = (&Late, &Note)> {
+        let all = self.read.records.iter().zip(&self.notes);
+        all.filter(|(late, note)| !note.is_covered && late.number >= self.delivered)
+    }
+
+    fn due(&self) -> Vec<&Late> {
+        self.lacking().filter(|(_, note)| !self.is_void(note)).map(|(late, _)| late).collect()
+    }
+
+    /// Takes a record of the log. Two producers can write equal records, so a client's counts only for one that it may have resent.
+    fn cover(&mut self, record: &Record<'_>, number: i64, is_of_copier: bool) {
+        let (records, notes, is_behind) = (&self.read.records, &self.notes, number >= self.tail.shared);
+        let may_be_any = is_of_copier || self.tail.discards == Discards::Everything;
+        let equal = self.unseen.get_mut(&(record.timestamp, crc32c(record.content))).and_then(|all| {
+            all.pop_front_if(|at| {
+                records[*at].is(record) && (may_be_any || notes[*at].is_old) && Rule::Stray.holds()
+            })
+        });
+        let replaced = record
+            .key()
+            .and_then(|key| self.keys.get(key).copied())
+            .filter(|at| record.timestamp > records[*at].timestamp || (notes[*at].is_old && is_behind));
+        for at in equal.into_iter().chain(replaced) {
+            self.notes[at].is_covered = true;
+            self.has_older_match |= !is_behind;
+        }
+    }
+}
+
+impl Owed for ForeignRecords {
+    fn wanted(&self) -> Option<i64> {
+        self.read.wanted()
+    }
+
+    fn end(&self) -> i64 {
+        self.read.end().max(self.delivered)
+    }
+
+    fn size(&self) -> usize {
+        self.read.size()
+    }
+
+    fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
+        let (header, ForeignTail { left_ms, discards, .. }) = (&batch.header, self.tail);
+        let meant = Run::of(header).map(|(_, meant)| meant);
+        let is_worthless =
+            meant.is_some_and(|meant| meant != header.base_offset || discards == Discards::Everything);
+        self.read.add(&FetchedBatch { is_committed: batch.is_committed && !is_worthless, ..*batch })?;
+        let skew = if header.is_transactional() { SKEW_MS } else { 0 };
+        let is_old = meant.is_some() || batch.timestamp() < left_ms.saturating_add(skew);
+        let is_discarded = discards == Discards::Everything
+            || (discards == Discards::Transactions && header.is_transactional());
+        // A delivery to that cluster has not waited for its copy.
+        let may_be_void = is_old && is_discarded && !Run::is_of_copier(header.producer_id);
+        if !is_old && header.producer_id >= 0 && !header.is_control() {
+            self.direct.insert(header.producer_id);
+        }
+        for (at, late) in self.read.records.iter().enumerate().skip(self.notes.len()) {
+            self.notes.push(Note { producer: header.producer_id, is_old, may_be_void, is_covered: false });
+            self.unseen.entry((late.timestamp, crc32c(&late.content))).or_default().push_back(at);
+            let key = Record { offset: late.number, timestamp: late.timestamp, content: &late.content }.key();
+            if let Some(former) =
+                key.filter(|_| self.is_table).and_then(|key| self.keys.insert(key.into(), at))
+            {
+                self.notes[former].is_covered = true;
+            }
+        }
+        Ok(())
+    }
+
+    /// A batch that the network has delayed was resent right after the switch.
+    fn compared_from(&self, term_start: i64) -> i64 {
+        let in_flight = self.tail.left_ms.saturating_sub(IN_FLIGHT_MS)..self.tail.left_ms;
+        let may_be_stray = self.read.records.iter().any(|late| in_flight.contains(&late.timestamp));
+        if may_be_stray { term_start.min(self.tail.shared) } else { self.tail.compared }
+    }
+
+    fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
+        if let Some(count) = run::foreign_count(&batch.header, self.tail.tag) {
+            self.delivered = self.delivered.max(self.tail.first.saturating_add(count));
+            return Ok(());
+        } else if !batch.is_committed {
+            return Ok(());
+        }
+        let is_of_copier = Run::is_of_copier(batch.header.producer_id);
+        batch.each(|record| {
+            if (span.real..span.end).contains(&record.offset) {
+                self.cover(record, span.number(record.offset), is_of_copier);
+            }
+            Ok(())
+        })
+    }
+
+    fn is_settled(&self) -> bool {
+        // After a crash the search also has to find again whether a hidden key has no newer record.
+        self.notes.iter().all(|note| note.is_covered) || (!self.is_table && self.lacking().next().is_none())
+    }
+
+    fn has_key(&self, key: &[u8]) -> bool {
+        self.keys.get(key).is_some_and(|at| !self.notes[*at].is_covered && !self.is_void(&self.notes[*at]))
+    }
+
+    fn count(&self) -> usize {
+        self.due().len()
+    }
+
+    fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch> {
+        batches(&self.due(), batch_bytes, |batch, end| {
+            run::foreign(batch, self.tail.tag, end - self.tail.first)
+        })
+    }
+
+    fn discarded(&self) -> Vec<i64> {
+        let void = self.lacking().filter(|(_, note)| self.is_void(note));
+        void.map(|(late, _)| self.read.place.offset(late.number)).collect()
+    }
+
+    fn has_unmatched_keys(&self) -> bool {
+        self.is_table && (self.has_older_match || self.notes.iter().any(|note| self.is_void(note)))
+    }
+}

@@ -1,0 +1,126 @@
+//! A standby with a tail that the log lacks. Its records are delivered, and only then hidden.
+
+use super::{
+    facts::{Asked, Facts, Role},
+    history::History,
+    probe::Content,
+    step::{Cause, Halt, Step},
+};
+use crate::{
+    limits::COPY_QUIET,
+    log::{
+        OPEN, Places, Span, Stage,
+        copy::{Discards, ForeignTail},
+    },
+};
+use pointsman_wire::crc::crc32c;
+
+impl Facts {
+    /// `from`: the number at which the tail begins.
+    pub(super) fn rejoin(&self, places: &Places, from: i64) -> Asked<Step> {
+        let end = places.end(self.target.end);
+        if !self.target.is_empty() {
+            // Its marker would land amid the copy, and may undo records that the log has.
+            let last = self.probe(Role::Standby, self.target.end - 1)?;
+            if last.content == Content::Undecided {
+                return Ok(Step::Halt(Halt::OpenTransaction(last.stable)));
+            }
+        }
+        if let Some(step) = self.repair(places, from.min(end))? {
+            return Ok(step);
+        }
+        let due = from.max(self.memory.delivered.end);
+        if let Some(place) = self.passed_over(places, due) {
+            return Ok(Step::Deliver { place, tail: None, is_table: true });
+        }
+        let kept = due.max(places.end(self.target.start));
+        // After a further switch, late records can precede a foreign tail.
+        let limit = places.foreign_tail().map(|(span, _)| span.first).filter(|first| *first > kept);
+        let next =
+            [limit.unwrap_or(end).min(end), end].map(|limit| places.within(kept..limit).first().copied());
+        match next[0].or(next[1]) {
+            Some(place) => self.deliver(places, from, place),
+            None if places.foreign_tail().is_some() && self.now < self.memory.quiet_at() => {
+                Ok(Step::Halt(Halt::DirectWriter))
+            }
+            None => {
+                let has_expired = !places.is_void && !places.within(due..kept).is_empty();
+                self.hide(places, from.min(end), has_expired.then_some(Cause::Undelivered))
+            }
+        }
+    }
+
+    /// The active cluster took over before it had delivered its own late records. In a table they lie behind the running readers.
+    fn passed_over(&self, places: &Places, due: i64) -> Option<Span> {
+        Some(self.rest(due)).filter(|passed| {
+            (self.is_table && !places.is_void && passed.cluster == self.active && passed.end != OPEN)
+                && places.open().is_some_and(|open| passed.number(passed.end) < open.first)
+                && places.within(passed.first..passed.number(passed.end)).is_empty()
+        })
+    }
+
+    fn deliver(&self, places: &Places, from: i64, place: Span) -> Asked<Step> {
+        let (stage, has_writer) = (places.stage(), self.memory.passes > 1);
+        match stage {
+            // Without a jump its numbers are those of other records.
+            Stage::Late(_) if from >= self.log.open().first => {
+                return Ok(self.set_aside(places, from, place.real));
+            }
+            Stage::Late(_) | Stage::Void(_) if has_writer => {
+                let kept = match self.is_spoilt(places, from)? {
+                    true => Places::none(self.standby),
+                    false => Places { is_void: false, ..places.clone() },
+                };
+                return Ok(self.set_aside(&kept, from, place.real));
+            }
+            _ if has_writer && self.now < self.memory.passed_at + COPY_QUIET => {
+                return Ok(Step::Halt(Halt::DirectWriter));
+            }
+            _ => {}
+        }
+        let own = places.foreign_tail().filter(|(span, _)| span.first <= place.first);
+        let of_void = || {
+            let name = [i64::from(self.standby.0), from, places.offset(from)];
+            places.is_void.then(|| (from, crc32c(name.map(i64::to_be_bytes).as_flattened())))
+        };
+        let tail =
+            own.map(|(span, tag)| (span.first, tag)).or_else(of_void).map(|(first, tag)| ForeignTail {
+                tag,
+                first,
+                shared: from,
+                compared: self.memory.delivered.log_end.unwrap_or(from),
+                left_ms: self.left_ms.unwrap_or(i64::MIN),
+                discards: match (places.is_void, self.is_synchronous) {
+                    (true, _) => Discards::Everything,
+                    (false, true) => Discards::Transactions,
+                    (false, false) => Discards::Nothing,
+                },
+            });
+        // The polls of the cleanup policies may not have reached a new topic yet.
+        Ok(Step::Deliver {
+            place,
+            tail,
+            is_table: self.current_policy()?.tombstones.is_some() || self.is_table,
+        })
+    }
+
+    /// Whether compaction may remove a value in favour of a hidden one.
+    fn is_spoilt(&self, places: &Places, valid: i64) -> Asked<bool> {
+        let has_void_tail = places.is_void && places.end(self.target.end) > valid;
+        Ok(self.memory.delivered.has_unmatched_keys
+            || (has_void_tail && self.current_policy()?.tombstones.is_some()))
+    }
+
+    /// The copy goes on behind the tail.
+    fn hide(&self, places: &Places, valid: i64, cause: Option<Cause>) -> Asked<Step> {
+        // It has been active with only the last spans of a scattered log.
+        let lacks_spans = || places.spans().first().is_some_and(|span| span.first > self.rest(0).first);
+        if self.is_spoilt(places, valid)? || (!places.is_whole && (places.is_void || lacks_spans())) {
+            return Ok(self.anew(cause));
+        }
+        Ok(match self.history(places, valid)? {
+            History::Lost => self.anew(Some(Cause::History)),
+            History::Whole | History::Short(_) => self.continued(places, valid, cause),
+        })
+    }
+}
