@@ -9,6 +9,7 @@ const REREAD: &str = "records read again without a cause";
 const ERROR: &str = "application errors without a cause";
 const WRONG_VALUE: &str = "wrong values in a table";
 const UNCOPIED: &str = "records that the copier has left behind";
+const FALSE_GREEN: &str = "records missing under a green verdict";
 const STOPPED: &str = "its copy has stopped";
 /// A search gives up after so many seeds.
 const SEARCHED: usize = 500;
@@ -83,8 +84,13 @@ fn rare_coincidences_have_no_violation() {
 
 #[test]
 fn planted_faults_are_found() {
-    for (case, violation) in [("duplicate", DUPLICATE), ("error", ERROR), ("pause", "pauses above the bound")]
-    {
+    for (case, violation) in [
+        ("duplicate", DUPLICATE),
+        ("error", ERROR),
+        ("pause", "pauses above the bound"),
+        ("expiry", "records gone before their retention"),
+        ("holes", FALSE_GREEN),
+    ] {
         assert!(finds(&format!("--case planted-{case} --seed 0"), violation), "{case}");
     }
 }

@@ -22,6 +22,8 @@ const RETENTION: &str = "retention.ms";
 const TINY: Duration = Duration::from_secs(2);
 /// Longer than the `timeout` of a synchronous standby.
 const QUOTA: Duration = Duration::from_secs(7);
+/// A deletion through Pointsman has followed by then.
+const DELETED_WITHIN: Duration = Duration::from_secs(1);
 /// A log loses up to so many offsets.
 const TAIL: usize = 6;
 const DIRECT_RECORDS: usize = 5;
@@ -241,11 +243,9 @@ impl Play {
 
     /// The group of that id reads everything through Pointsman, so its commits lie ahead of the slow consumer's.
     fn read_standby(&mut self) -> Result<(), String> {
-        let ([committed, done], name) = (SLOW_READ, "audit");
-        self.stage.create_topic(0, name, 1, false)?;
-        let topic = self.applications.add_topic(name, 1, false);
+        let ([committed, done], topic) = (SLOW_READ, self.seasonal.clone());
         self.write(At::Active, &topic, BACKLOG)?;
-        let (servers, real) = (self.target(At::Standby)?.servers, self.stage.real(name));
+        let (servers, real) = (self.target(At::Standby)?.servers, self.stage.real(&topic.name));
         self.applications.read_directly(&mut self.stage.machine, &topic, (servers, &real), done);
         self.stage.machine.run_for(committed);
         self.applications.start_reader(&mut self.stage.machine, &topic, 1);
@@ -308,6 +308,7 @@ fn time_to_notice(change: Change) -> Duration {
         | Change::StandbyDefault
         | Change::CompactCopy => SETTINGS_WITHIN + NOTICED_WITHIN,
         Change::ReadStandby => Duration::ZERO,
+        Change::DeleteRecords(At::Pointsman) => DELETED_WITHIN,
         // The last connection is muted for so long.
         Change::Quota(_, time) => time,
         Change::DeleteRecords(_)
