@@ -39,7 +39,9 @@ const END_TXN: Api = (26, 3);
 const TXN_OFFSET_COMMIT: Api = (28, 2);
 const DESCRIBE_CONFIGS: Api = (32, 2);
 const CREATE_PARTITIONS: Api = (37, 1);
+const DELETE_GROUPS: Api = (42, 1);
 pub(super) const ALTER_CONFIGS: Api = (44, 1);
+const OFFSET_DELETE: Api = (47, 0);
 
 pub(crate) struct Client(RefCell<Raw>);
 
@@ -161,6 +163,15 @@ impl Client {
             partition.set("CommittedMetadata", metadata);
         }
         self.call(OFFSET_COMMIT, &Struct::new().with("GroupId", group).with("Topics", topics));
+    }
+
+    pub(super) fn delete_group(&self, group: &str) {
+        self.call(DELETE_GROUPS, &Struct::new().with("GroupsNames", vec![Value::from(group)]));
+    }
+
+    pub(super) fn delete_commit(&self, group: &str, of: Partition<'_>) {
+        let topic = named(of.0).with("Partitions", vec![Struct::new().with("PartitionIndex", of.1)]);
+        self.call(OFFSET_DELETE, &Struct::new().with("GroupId", group).with("Topics", vec![topic]));
     }
 
     /// Becomes a member of a group, with a session that outlasts any test. Returns the fields that name it.

@@ -38,6 +38,20 @@ fn a_reset_does_not_need_a_standby_with_only_copies() {
     assert_eq!(world.client.committed("new", ORDERS), -1);
 }
 
+#[test]
+fn a_deletion_does_not_need_a_standby_with_only_copies() {
+    let world = World::copied(2, "a b c");
+    world.client.commit(GROUP, ORDERS, 2);
+    until_eq(|| world.direct[SECONDARY].committed(GROUP, ORDERS), &2);
+    let repair = fail_coordinator(&world, SECONDARY);
+
+    world.client.delete_group(GROUP);
+
+    world.fail_over();
+    repair();
+    assert_eq!(world.client.committed(GROUP, ORDERS), -1);
+}
+
 /// The topic has moved to another chain, where the group has not committed.
 fn migrated() -> World {
     let mut world = World::new(4);

@@ -9,6 +9,7 @@ mod coordinators;
 mod damage;
 mod fleet;
 mod former_chains;
+mod groups;
 mod identity;
 mod idle_ends;
 mod late;

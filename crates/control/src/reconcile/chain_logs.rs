@@ -1,6 +1,7 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
 mod borrowed;
+mod commits;
 mod deletions;
 mod in_sync;
 mod kept;
@@ -518,6 +519,7 @@ impl ChainLogs {
             mirror: self.mirroring.shared.clone(),
             readable: self.mirroring.readable.clone(),
             deletions: self.copiers.deleted.clone(),
+            missed: self.copiers.missed.clone(),
             synchronous: None,
             terms: members.iter().filter_map(term).collect(),
             migrated: Arc::default(),

@@ -112,6 +112,7 @@ impl Handover {
             | Fact::TopicGrown(..)
             | Fact::CopyWaits(..)
             | Fact::CommitsCopied(..)
+            | Fact::Missed(_)
             | Fact::Overdue(..)
             | Fact::Copied(..) => {}
             Fact::Failed(_) | Fact::Superseded(_) => self.order_guard.learn(fact, now),

@@ -111,6 +111,10 @@ pub(crate) struct View {
     pub(crate) shared: Vec<ClusterId>,
     /// The clusters that no other chain has, under any name.
     pub(crate) exclusive: Vec<ClusterId>,
+    /// The clusters on which groups of another chain may be running.
+    pub(crate) serving: Vec<ClusterId>,
+    /// What sessions see.
+    pub(crate) published: Arc<pointsman_core::snapshot::OneLog>,
 }
 
 impl View {
@@ -134,8 +138,21 @@ pub(crate) enum Request {
     Hold(oneshot::Sender<Hold>),
     /// A standby has followed the deletions of these topics and generations.
     Deleted(ClusterId, BTreeMap<Arc<str>, u64>),
+    Commits(CommitNews),
     /// In this term, about this standby.
     Vote(u32, ClusterId, Vote),
+}
+
+/// What a round over the commits has completed.
+#[derive(Debug)]
+pub(crate) struct CommitNews {
+    pub(crate) standby: ClusterId,
+    /// The generation in which the active cluster took over.
+    pub(crate) term: u64,
+    /// The topics for which the standby is settled.
+    pub(crate) settled: Vec<Arc<str>>,
+    /// Groups, each with a cluster and what that no longer misses.
+    pub(crate) corrected: Vec<(Arc<str>, ClusterId, log::Missed)>,
 }
 
 /// What a copier says about whether its standby is in sync. A reply has the generation of the decision, once all instances follow it.
@@ -208,7 +225,7 @@ pub(super) struct Link {
     pub(super) audits: Notify,
     /// Wakes the copy of commits.
     pub(super) commits_due: Notify,
-    /// When the last round began that has copied the commits of all running groups.
+    /// When the last round began that has left no group behind; `None`: not all have had a turn since the standby's return.
     pub(super) commits_copied: watch::Sender<Option<Now>>,
     /// The writes in flight. Once it is closed, no other begins.
     pub(super) writes: TaskTracker,

@@ -37,7 +37,7 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use lane::RUN_ENDED;
-pub(crate) use link::{Around, Change, Hold, LedgerChange, Request, Side, View, Vote};
+pub(crate) use link::{Around, Change, CommitNews, Hold, LedgerChange, Request, Side, View, Vote};
 pub(crate) use share::Share;
 
 use crate::kafka::Log;

@@ -76,6 +76,8 @@ pub enum Fact {
     CopyWaits(ClusterPartition, Option<Box<str>>),
     /// Replication: this standby has the commits from so many seconds ago.
     CommitsCopied(u16, u64),
+    /// Replication: a standby has missed a deletion or a reset of offsets.
+    Missed(Correction),
     /// Synchronous replication: in this term this standby keeps answers waiting for too long, for this reason.
     Overdue(u32, u16, Box<str>),
     /// Synchronous replication, at a failover: the last batches of a producer that may have reached a standby.
@@ -96,6 +98,21 @@ pub enum Deletion {
     Records,
     /// All of it.
     Topic,
+}
+
+/// A deletion or a reset of a group's offsets that a standby has missed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Correction {
+    /// The standby's number in the logs of its chain.
+    pub standby: u16,
+    /// The group.
+    pub group: Arc<str>,
+    /// The generation in which the active cluster had taken over.
+    pub generation: u64,
+    /// Topic and partition; `None`: the group was deleted.
+    pub partition: Option<(Arc<str>, i32)>,
+    /// Where the group has gone back to; `None`: the offset was deleted.
+    pub number: Option<i64>,
 }
 
 /// Group, topic and partition.
@@ -252,6 +269,12 @@ impl Unsent {
     }
 }
 
+impl Correction {
+    pub(crate) fn bytes(&self) -> usize {
+        FACT_BYTES + self.group.len() + self.partition.as_ref().map_or(0, |(topic, _)| topic.len())
+    }
+}
+
 impl Fact {
     fn bytes(&self) -> usize {
         match self {
@@ -277,6 +300,7 @@ impl Fact {
             Self::CopyWaits((_, topic, _), why) => {
                 FACT_BYTES + topic.len() + why.as_deref().map_or(0, str::len)
             }
+            Self::Missed(correction) => correction.bytes(),
             Self::Overdue(.., why) => FACT_BYTES + why.len(),
             Self::Copied((.., (topic, _)), batches) => FACT_BYTES + topic.len() + size_of_val(&batches[..]),
             Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),

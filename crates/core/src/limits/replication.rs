@@ -36,6 +36,8 @@ pub const COPY_LONGEST_QUIET: Duration = Duration::from_secs(600);
 pub const COPY_DISCARDS: usize = 20;
 /// Topics with a deletion that the control plane has not taken yet, which it does each second: at most 30 MB.
 pub const COPY_DELETIONS: usize = 100_000;
+/// The stored deletions and resets of offsets that the standbys of a chain have missed: about 6,000 groups, or 12,000 partitions.
+pub const COPY_CORRECTION_BYTES: usize = 256 << 10;
 /// Longest wait of the answer to DeleteTopics for the state store and the standbys. Admin clients wait for 30 s or more.
 pub const COPY_DELETION_WAIT: Duration = Duration::from_secs(5);
 

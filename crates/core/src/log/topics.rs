@@ -1,5 +1,7 @@
 //! Topics that are deleted and created again, which gives their offsets a second meaning.
 
+mod commits;
+
 use super::{ClusterId, Deletion, Entry, Generation, Log, Logs, settings::Ledger};
 use crate::{
     cluster::{
@@ -196,7 +198,10 @@ impl Topics {
 
     /// Forgets the topics that are not among these.
     pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
-        self.ids.values_mut().for_each(|ids| ids.retain(|topic, _| keep(topic)));
+        self.ids
+            .iter_mut()
+            .filter(|(key, _)| **key != commits::CORRECTIONS)
+            .for_each(|(_, ids)| ids.retain(|topic, _| keep(topic)));
         self.restarted.retain(|topic, _| keep(topic));
     }
 
@@ -204,7 +209,7 @@ impl Topics {
     pub fn restart(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
         self.ids
             .iter_mut()
-            .filter(|(key, _)| **key != LAST_DELETIONS)
+            .filter(|(key, _)| ![LAST_DELETIONS, commits::CORRECTIONS].contains(key))
             .for_each(|(_, ids)| drop(ids.remove(topic)));
         self.restarted.insert(topic.clone(), (cluster, generation));
     }

@@ -4,6 +4,7 @@
 //! changes it. What grows by observation alone (leaders, coordinators, topic ids) sits in cells that snapshots share.
 
 mod arrivals;
+mod commit_copies;
 mod copied_ids;
 mod foreign;
 mod migrated;

@@ -33,6 +33,8 @@ pub struct OneLog {
     pub readable: Vec<ClusterId>,
     /// Only used with `replication: asynchronous`. Shared between snapshots.
     pub deletions: Arc<crate::log::SeenDeletions>,
+    /// The same for the deletions and resets of offsets that standbys have missed.
+    pub missed: Arc<crate::log::SeenCorrections>,
     /// Only with `replication: synchronous`.
     pub synchronous: Option<Arc<crate::log::synchronous::Synchronous>>,
     /// A term for each cluster of the chain, live or not. That of the active cluster is [`Chain::active`](super::Chain::active). The others

@@ -7,7 +7,7 @@ use pointsman_core::{
     failover::moves::Step,
     fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT},
-    log::{ClusterId, Log, Places, SeenDeletions, migration::Placements},
+    log::{ClusterId, Log, Places, SeenCorrections, SeenDeletions, migration::Placements},
     observe::replication::Discarded,
 };
 use std::{
@@ -44,6 +44,9 @@ pub(crate) struct Copiers {
     /// What the clients of this instance have deleted, and those of the others.
     pub(crate) deleted: Arc<SeenDeletions>,
     pub(crate) reported: SeenDeletions,
+    /// The same for the deletions and resets of offsets that standbys have missed.
+    pub(super) missed: Arc<SeenCorrections>,
+    pub(super) missed_elsewhere: SeenCorrections,
     /// New places of topics that have left the chain, until the placements have them.
     pub(crate) former: Vec<(crate::kafka::Log, Places)>,
     /// The topics with a log that each cluster no longer has.
@@ -199,6 +202,7 @@ impl ChainLogs {
 
     /// Without a copier, a switch must not take the places for a current copy.
     pub(crate) fn drop_places(&mut self) {
+        self.topics.forget_commits();
         if !self.topics.deletions.is_empty() {
             Arc::make_mut(&mut self.topics).deletions.clear();
         }

@@ -137,6 +137,7 @@ impl ChainLogs {
                 drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()));
             }
             Fact::Copied(source, batches) => self.sync.recent.learn(source, batches),
+            Fact::Missed(missed) => self.copiers.missed_elsewhere.note(missed.clone()),
             Fact::CommitsCopied(standby, age) => {
                 self.copiers
                     .running

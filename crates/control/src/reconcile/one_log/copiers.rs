@@ -25,6 +25,7 @@ impl Reconciler {
         self.track_topics(at);
         if self.chains[at].wants_copies() {
             self.note_deletions(at);
+            self.note_corrections(at);
             self.note_copying(at);
         }
         let view = self.view_for_copiers(at);
@@ -183,6 +184,13 @@ impl Reconciler {
         }
     }
 
+    fn note_corrections(&mut self, at: usize) {
+        let follows = self.follows();
+        if self.chains[at].one_log.as_mut().is_some_and(|logs| logs.take_corrections(follows)) {
+            self.decide();
+        }
+    }
+
     fn is_stored(&self, generation: u64) -> bool {
         self.fleet.as_ref().map_or(self.stored, |fleet| fleet.state.generation) >= generation
     }
@@ -213,7 +221,21 @@ impl Reconciler {
         let reply = match request {
             Request::Vote(term, standby, vote) => return self.on_vote(at, term, standby, vote),
             Request::Hold(reply) => return logs.copiers.hold = Some(reply),
-            Request::Change(changes, reply) => logs.change_places(&changes).then_some(reply),
+            Request::Change(mut changes, reply) => {
+                let standby = changes.first().map(|change| logs.name(change.clusters[1]));
+                if let Some(standby) =
+                    self.clusters.iter().find(|cluster| Some(&cluster.config.name) == standby.as_ref())
+                {
+                    logs.await_commits(&mut changes, standby.health.verdict().since, self.around.clock.now());
+                }
+                logs.change_places(&changes).then_some(reply)
+            }
+            Request::Commits(news) => {
+                if logs.take_commit_news(&news) {
+                    self.decide();
+                }
+                return;
+            }
             Request::Ledgers(active, changes, reply) => {
                 let taken = logs.change_ledgers(active, &changes);
                 if taken > 0 {
@@ -270,6 +292,7 @@ impl Reconciler {
             Some((logs.id(name)?, last.at_ms))
         };
         let exclusive = chain.clusters.iter().filter(|name| self.has_alone(at, name));
+        let serving = chain.clusters.iter().filter(|name| self.serves_others(at, name));
         Some(View {
             share: self.share(chain, &published.logs)?,
             clusters: published.clusters.clone(),
@@ -288,15 +311,32 @@ impl Reconciler {
             synchronous: published.synchronous.clone(),
             shared: others.flat_map(|other| &other.clusters).filter_map(|name| logs.id(name)).collect(),
             exclusive: exclusive.filter_map(|name| logs.id(name)).collect(),
+            serving: serving.filter_map(|name| logs.id(name)).collect(),
+            published: published.clone(),
         })
     }
 
     /// Whether no other chain has a cluster of this one. Several names can lead to one cluster.
     pub(in crate::reconcile) fn has_alone(&self, at: usize, cluster: &Arc<str>) -> bool {
-        let id = |name: &Arc<str>| {
+        self.sharers(at, cluster).next().is_none()
+    }
+
+    /// Whether groups of another chain may be running on a cluster.
+    fn serves_others(&self, at: usize, cluster: &Arc<str>) -> bool {
+        self.sharers(at, cluster).any(|(other, name)| {
+            other.one_log.as_ref().is_none_or(|logs| logs.is_home(name))
+                || other.machine.heading() == Some(name)
+        })
+    }
+
+    /// The other chains with a cluster, each with its name for it.
+    fn sharers(&self, at: usize, cluster: &Arc<str>) -> impl Iterator<Item = (&Chain, &Arc<str>)> {
+        let id = move |name: &Arc<str>| {
             self.clusters.iter().find(|of| of.config.name == *name)?.shared.topology.load().cluster_id.clone()
         };
-        let (own, others) = (id(cluster), self.chains.iter().filter(|other| other.id != self.chains[at].id));
-        others.flat_map(|other| &other.clusters).all(|name| id(name) != own)
+        let (own, others) =
+            (id(cluster), self.chains.iter().filter(move |other| other.id != self.chains[at].id));
+        let all = others.flat_map(|other| other.clusters.iter().map(move |name| (other, name)));
+        all.filter(move |(_, name)| id(name) == own)
     }
 }

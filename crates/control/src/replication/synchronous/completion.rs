@@ -9,7 +9,7 @@ use crate::{
     kafka::{CallError, Log, admin::groups::Commits},
     replication::{
         brokers::{ACKS_MS, Brokers},
-        commits::copied_commit,
+        commits::Plan,
         link::{Fault, Link},
     },
 };
@@ -125,11 +125,12 @@ async fn write_offsets(
     let (found, mut changed) =
         (target.read(&Vec::from_iter(staged.keys().cloned()), false).await?, ByGroup::<Commits>::new());
     for (group, commits) in staged {
+        let plan = Plan::new(link, group);
         for (key, commit) in commits {
             let (log, found) = (link.log(key), found.get(group).and_then(|all| all.get(key)));
             if found.and_then(|found| position(&log, &link.target, found))
                 < position(&log, &link.source, commit)
-                && let Some(commit) = copied_commit(link, key, commit.clone(), found.cloned())
+                && let Some(commit) = plan.copy(key, commit, found)
             {
                 changed.entry(group.clone()).or_default().insert(key.clone(), commit);
             }

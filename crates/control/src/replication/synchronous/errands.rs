@@ -12,7 +12,7 @@ use crate::{
         admin::groups::{Commit, Commits},
     },
     replication::{
-        commits::copied_commit,
+        commits::Plan,
         link::{Fault, Side, Vote},
     },
 };
@@ -164,8 +164,18 @@ impl Runner {
         }
         self.copy(due).await?;
         self.written = newest.clone();
-        ready.iter().for_each(|(errand, _)| errand.finish());
-        Ok(true)
+        // After a failover, a correction would overrule the commits that are copied from now on.
+        let (link, mut outcome) = (&self.standby.link, Ok(true));
+        for (errand, _) in &ready {
+            if matches!(errand.job, Job::Everything)
+                && link.view().topics.uncorrected(link.target.id).next().is_some()
+            {
+                outcome = Err(Failure(link.target.transient("it has missed a deletion or a reset"), true));
+            } else {
+                errand.finish();
+            }
+        }
+        outcome
     }
 
     async fn take_new(&mut self) -> Result<(), Failure> {
@@ -199,21 +209,31 @@ impl Runner {
         let present = on(standby, &link.source, self.source.read(&groups, false)).await?;
         let mut changed = ByGroup::<Commits>::new();
         for (group, logs) in due {
+            let plan = Plan::new(link, &group);
             for (log, noted) in logs {
                 let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
                 let Some(present) = present else { continue };
-                if let Some(commit) = self.change(&log, [noted.unwrap_or(present), present], found)? {
+                if let Some(commit) = self.change(&plan, &log, [noted.unwrap_or(present), present], found)? {
                     changed.entry(group.clone()).or_default().insert(log, commit);
                 }
             }
         }
         let _writing = link.begin_write().await;
         let mut outcome = Ok(());
-        for (group, answer) in on(standby, &link.target, self.target.call(Call::Write, changed)).await? {
+        for (group, answer) in
+            on(standby, &link.target, self.target.call(Call::Write, changed.clone())).await?
+        {
             if matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
-                // Those members are alive, and sessions sign their commits.
-                if link.view().shared.contains(&link.target.id) {
+                let (plan, view, found) = (Plan::new(link, &group), link.view(), &found[&group]);
+                // On a shared cluster, sessions commit in the name of those members.
+                let is_signed =
+                    view.shared.contains(&link.target.id) && plan.has_positions(&changed[&group], found);
+                // A direct reader raises an alarm, and must not take the protection of all records.
+                if is_signed || plan.has_direct_reader(found) {
                     continue;
+                } else if view.serving.contains(&link.target.id) {
+                    let why = format!("group {group} has members there, so only they can commit");
+                    outcome = outcome.and(Err(link.target.transient(&why)));
                 } else if link.now() >= self.started + MEMBERS_STAY || link.is_awaited() {
                     on(standby, &link.target, self.target.remove_members(&group)).await?;
                 }
@@ -226,6 +246,7 @@ impl Runner {
     /// What the standby needs for the `wanted` commit. An outdated one only replaces a lower one.
     fn change(
         &self,
+        plan: &Plan<'_>,
         key: &Log,
         [wanted, present]: [&Commit; 2],
         found: Option<&Commit>,
@@ -246,7 +267,7 @@ impl Runner {
         {
             return Ok(None);
         }
-        Ok(copied_commit(link, key, wanted.clone(), found.cloned()))
+        Ok(plan.copy(key, wanted, found))
     }
 }
 

@@ -95,6 +95,12 @@ impl Groups {
         alive.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Whether a group has lately sent a heartbeat or changed a position.
+    pub fn is_running(&self, group: &str) -> bool {
+        let table = self.table();
+        table.groups.peek(group).and_then(|group| group.ran).is_some_and(|ran| ran + EXPECTED >= table.now)
+    }
+
     /// Groups that were consuming at this time, or have been since.
     pub fn running_at(&self, time: Now) -> BTreeSet<Box<str>> {
         let table = self.table();

@@ -5,6 +5,7 @@
 
 use super::{
     Call, Next, Request, Then, answered, call, changed, entries, former, generation, is_unavailable, name_of,
+    standbys,
 };
 use crate::{
     Now,
@@ -21,7 +22,11 @@ use crate::{
     support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
-use std::{iter::from_fn, sync::Arc, time::Duration};
+use std::{
+    iter::{from_fn, once},
+    sync::Arc,
+    time::Duration,
+};
 
 /// Entries that do not change are written again after this time: brokers delete those of groups without members after 7 days by default.
 const REFRESH: Duration = Duration::from_secs(86_400);
@@ -68,6 +73,8 @@ pub(super) struct Part {
     is_ignored: bool,
     /// It goes back while a placeholder may be joining on a standby. The client retries until that standby has it too.
     needs_all: bool,
+    /// If it goes back in a replicated log: the standbys that have not taken it.
+    missed_by: Vec<ClusterId>,
     /// What is written on the member's cluster.
     pub(super) home: Struct,
     /// `None`: it is written on the active cluster alone.
@@ -100,7 +107,7 @@ impl Commit {
             // A transaction is committed whole or not at all.
             parts.iter_mut().for_each(|part| part.code = code);
         }
-        let commit = Self { version, request, one_log, by, parts, others: Vec::new() };
+        let mut commit = Self { version, request, one_log, by, parts, others: Vec::new() };
         let Some(home) = commits::by_topic(commit.accepted().map(|part| (&*part.name, part.home.clone())))
         else {
             return Next::Answer(commit.answer(cx));
@@ -111,7 +118,38 @@ impl Commit {
             // It says whether the request may begin the transaction.
             call.version = version;
         }
-        Next::Ask(vec![call], Then::in_chain(|answers, cx, now| commit.spread(answers, cx, now)))
+        // Nobody else can have the group on the cluster of its members.
+        let inspected = if is_signed { Vec::new() } else { commit.written_copies() };
+        let calls = once(call)
+            .chain(inspected.iter().map(|standby| standbys::inspect(*standby, commit.group())))
+            .collect();
+        let then = Then::in_chain(move |answers, cx, now| {
+            for (standby, answer) in inspected.into_iter().zip(answers.iter().skip(1)) {
+                commit.spare_direct_readers(standby, answer.as_ref());
+            }
+            commit.spread(answers, cx, now)
+        });
+        Next::Ask(calls, then)
+    }
+
+    /// The settled standbys that get an entry.
+    fn written_copies(&self) -> Vec<ClusterId> {
+        let is_written = |standby: &ClusterId| {
+            self.accepted().any(|part| part.is_written_on_copy(*standby, &self.one_log))
+        };
+        self.one_log.standbys().filter(is_written).collect()
+    }
+
+    /// Writes nothing over the commits of a standby's own consumers. If it has not shown them, the copier decides.
+    fn spare_direct_readers(&mut self, standby: ClusterId, answer: Option<&Struct>) {
+        let foreign = standbys::foreign(&self.one_log, standby, answer);
+        for part in self.parts.iter_mut().filter(|part| part.is_written_on_copy(standby, &self.one_log)) {
+            let is_spared = foreign.as_ref().is_none_or(|all| all.contains(&(&*part.name, part.index)));
+            if let Some(plan) = part.plan.as_mut().filter(|_| is_spared) {
+                plan.commit.others.retain(|(on, _)| *on != standby);
+                plan.is_whole &= foreign.is_some();
+            }
+        }
     }
 
     /// The transaction of these offsets has been committed: what is left is to write them on other clusters.
@@ -127,6 +165,7 @@ impl Commit {
             code: 0,
             is_ignored: false,
             needs_all: false,
+            missed_by: Vec::new(),
             home: Struct::new().with("CommittedOffset", offset.commit.home.offset),
             plan: Some(Plan { commit: offset.commit, reported: offset.reported, is_whole: true }),
         };
@@ -217,7 +256,7 @@ impl Commit {
                     continue;
                 }
                 match codes.get(&(&*part.name, part.index)) {
-                    Some(0) => {}
+                    Some(0) => part.missed_by.retain(|standby| standby != cluster),
                     Some(code) if !is_transient(*code) => part.code = *code,
                     Some(&error::UNKNOWN_MEMBER_ID) if part.needs_all => {
                         part.code = error::COORDINATOR_LOAD_IN_PROGRESS;
@@ -246,6 +285,10 @@ impl Commit {
             let Some(Plan { commit, reported, is_whole }) = &part.plan else { continue };
             commit.others.iter().for_each(|(cluster, entry)| saw(*cluster, entry.offset));
             finished |= commit.join_again;
+            for standby in &part.missed_by {
+                let number = commit.home.stamp.map(|stamp| stamp.at.number);
+                self.one_log.note_missed(*standby, group, Some((part.name.clone(), part.index)), number);
+            }
             let all = commit.entered.filter(|_| *is_whole);
             let written = if reported.member.entered == all { reported.written } else { now };
             let member = Member { entered: all, ..reported.member };
@@ -285,6 +328,13 @@ fn is_transient(code: i16) -> bool {
                 | error::GROUP_ID_NOT_FOUND
                 | error::UNKNOWN_TOPIC_OR_PARTITION
         )
+}
+
+impl Part {
+    fn is_written_on_copy(&self, standby: ClusterId, one_log: &OneLog) -> bool {
+        self.plan.as_ref().is_some_and(|plan| plan.commit.others.iter().any(|(on, _)| *on == standby))
+            && one_log.commit_copy((&self.name, self.index), standby).is_some_and(|copy| copy.is_settled)
+    }
 }
 
 impl Committer {
@@ -334,6 +384,7 @@ impl Committer {
             code: if name.is_none() { error::UNKNOWN_TOPIC_ID } else { 0 },
             is_ignored: false,
             needs_all: false,
+            missed_by: Vec::new(),
             home: asked.clone(),
             plan: None,
         };
@@ -369,7 +420,11 @@ impl Committer {
         let before = reported.and_then(|reported| reported.at);
         let at = before.map_or(at, |before| log.on_siding(at, before));
         // The copier brings later commits to the standbys. A failover must not undo one that goes back.
-        let goes_back = before.is_none_or(|before| at.number < before.number);
+        let is_reset = log.is_replicated() && self.is_reset(at, before, log, &part, cx);
+        let goes_back = is_reset || before.is_none_or(|before| at.number < before.number);
+        if is_reset && self.home.0 == one_log.clusters.home && Rule::Rewind.holds() {
+            part.missed_by = one_log.standbys().collect();
+        }
         let reaches_all = log.is_replicated() && (goes_back || self.bypasses_copier) && Rule::Rewind.holds();
         part.needs_all = goes_back && before.is_some() && cx.chain.members.is_forming();
         let entering = |of: Reported| Reported { member: Member { entered: None, ..of.member }, ..of };
@@ -385,6 +440,24 @@ impl Committer {
         part.home = entries::new(one_log, (&part.name, index), &commit.home, &part.metadata);
         part.plan = Some(Plan { commit, reported, is_whole: true });
         part
+    }
+
+    /// Whether a commit lies before the group's last one. Another instance may have seen a later one than `before`.
+    fn is_reset(
+        &self,
+        at: Position,
+        before: Option<Position>,
+        log: &Log,
+        part: &Part,
+        cx: &Context<'_>,
+    ) -> bool {
+        let known = || cx.chain.groups.committed_on((&self.group, &part.name, part.index), &self.home.1);
+        let is_lower = |(offset, _): (i64, u64)| {
+            at.number < log.read_at_least(self.home.0, offset)
+                || (before.is_none() && log.is_foreign_at(at.number))
+        };
+        before.is_some_and(|before| at.number < before.number)
+            || (self.member.is_none() && known().is_some_and(is_lower))
     }
 
     /// Whether the output of a transaction may come from records that the group will get again. The next transaction begins behind them.

@@ -2,8 +2,9 @@
 //!
 //! The active cluster knows whether a group has members, so nothing is deleted elsewhere before it has agreed.
 
-use super::{Next, Then, call};
+use super::{Next, Then, call, has_only_copies, standbys};
 use crate::{
+    config::Replication,
     limits::STANDBY_TIMEOUT,
     log::ClusterId,
     rules::{Context, commits},
@@ -14,12 +15,15 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
+use std::{collections::BTreeSet, sync::Arc};
 
 /// A DeleteGroups or OffsetDelete that is being carried out.
 #[derive(Debug)]
 struct Delete {
     key: ApiKey,
     items: Vec<Item>,
+    /// The standbys that are not asked for a group: it has direct consumers there, or its coordinator is silent.
+    spared: BTreeSet<(ClusterId, Box<str>)>,
 }
 
 /// A whole group, or its offset of a partition.
@@ -32,19 +36,62 @@ struct Item {
     code: Option<i16>,
 }
 
-pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &OneLog) -> Next {
+pub(super) fn begin(key: ApiKey, request: &Struct, one_log: Arc<OneLog>, cx: &Context<'_>) -> Next {
     let items = if key == ApiKey::DELETE_GROUPS { groups(request) } else { offsets(request) };
-    let home = one_log.clusters.home;
+    let (home, is_replicated) = (one_log.clusters.home, cx.chain.replication == Replication::Asynchronous);
     let others: Vec<ClusterId> = one_log.clusters.live().filter(|cluster| *cluster != home).collect();
-    Delete { key, items }.ask(&[home], move |delete, _| {
-        delete.ask(&others, |delete, cx| {
-            delete.items.iter().filter(|item| item.code == Some(0)).for_each(|item| item.forget(cx));
-            Next::Answer(delete.answer())
-        })
+    Delete { key, items, spared: BTreeSet::new() }.ask(&[home], move |delete, _| match is_replicated {
+        true => delete.on_standbys(others, one_log),
+        false => delete.ask(&others, Delete::finish),
     })
 }
 
 impl Delete {
+    /// Leaves to the copier what a standby does not delete now.
+    fn on_standbys(mut self, live: Vec<ClusterId>, one_log: Arc<OneLog>) -> Next {
+        let left = self.items.iter().filter(|item| item.is_left());
+        let asked = BTreeSet::from_iter(
+            left.flat_map(|item| live.iter().map(|standby| (*standby, item.group.clone()))),
+        );
+        let calls = asked.iter().map(|(standby, group)| standbys::inspect(*standby, group)).collect();
+        let are_deleted = Vec::from_iter(self.items.iter().map(|item| item.code == Some(0)));
+        let then = Then::in_chain(move |answers, cx, _| {
+            let logs = || one_log.logs.iter().flat_map(|(_, logs)| &**logs);
+            let copies = Vec::from_iter(
+                live.iter().filter(|standby| has_only_copies(cx.chain, **standby, logs())).copied(),
+            );
+            for (pair, answer) in asked.into_iter().zip(answers) {
+                let foreign = standbys::foreign(&one_log, pair.0, answer.as_ref());
+                if foreign.map_or(copies.contains(&pair.0), |foreign| !foreign.is_empty()) {
+                    self.spared.insert(pair);
+                }
+            }
+            self.ask(&live, move |delete, cx| {
+                let deleted = delete.items.iter().zip(are_deleted).filter(|(_, is_deleted)| *is_deleted);
+                deleted.for_each(|(item, _)| delete.note_missed(item, &one_log));
+                delete.finish(cx)
+            })
+        });
+        Next::Ask(calls, then)
+    }
+
+    /// For an item that the active cluster has deleted.
+    fn note_missed(&self, item: &Item, one_log: &OneLog) {
+        for standby in one_log.standbys() {
+            let was_asked =
+                one_log.clusters.is_live(standby) && !self.spared.contains(&(standby, item.group.clone()));
+            if !was_asked || item.code != Some(0) {
+                let partition = item.offset.as_ref().map(|(topic, index)| (Arc::from(&**topic), *index));
+                one_log.note_missed(standby, &item.group, partition, None);
+            }
+        }
+    }
+
+    fn finish(self, cx: &Context<'_>) -> Next {
+        self.items.iter().filter(|item| item.code == Some(0)).for_each(|item| item.forget(cx));
+        Next::Answer(self.answer())
+    }
+
     /// Makes one call for each cluster and group of which something is left to delete, and continues with their results.
     fn ask(
         mut self,
@@ -56,7 +103,9 @@ impl Delete {
             let range = first..first + of_group.len();
             first = range.end;
             let Some(body) = self.body(of_group) else { continue };
-            for cluster in clusters {
+            for cluster in
+                clusters.iter().filter(|on| !self.spared.contains(&(**on, of_group[0].group.clone())))
+            {
                 calls.push(call(*cluster, &of_group[0].group, self.key, body.clone(), STANDBY_TIMEOUT));
                 asked.push(range.clone());
             }

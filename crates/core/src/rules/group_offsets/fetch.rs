@@ -5,7 +5,7 @@
 
 use super::{
     Call, Next, Request, Then, answered, call, changed, entries, former, generation, has_only_copies,
-    is_unavailable, last_commit::LastCommit, name_of, replicated, uncommitted,
+    is_unavailable, last_commit::LastCommit, name_of, replicated, standbys, uncommitted,
 };
 use crate::{
     Now,
@@ -138,8 +138,9 @@ impl Fetch {
             cx.chain.members.stall(&cx.active.cluster.name, id, asked.str("MemberId"));
             return refused(error::COORDINATOR_LOAD_IN_PROGRESS);
         }
+        let answers = standbys::corrected(&self.one_log, id, &self.clusters, answers);
         let mut found = Found::new();
-        for (cluster, answer) in self.clusters.iter().zip(answers) {
+        for (cluster, answer) in self.clusters.iter().zip(&*answers) {
             let reported = answer.as_ref().map(|answer| answer.structs("Groups").next().unwrap_or(answer));
             let code = reported.map_or(error::NOT_COORDINATOR, |reported| reported.i16("ErrorCode"));
             if is_unavailable(code) && *cluster != self.one_log.clusters.home {
@@ -168,6 +169,9 @@ impl Fetch {
                         .push((*cluster, partition));
                 }
             }
+        }
+        for ((topic, index), on) in &mut found {
+            standbys::drop_void(&self.one_log, (id, topic, *index), on, cx);
         }
         let lacks_commit =
             || found.values().flatten().any(|(_, partition)| entries::read(partition).is_none());
@@ -389,7 +393,8 @@ impl Fetch {
         // And a former chain may still get the commit of a member that releases the partition.
         let is_inherited =
             !entries.is_empty() && !entries.iter().any(|(_, entry)| self.is_current(topic, entry));
-        let needs_entries = standing.is_some() && !is_inherited;
+        // The entries of a replicated log are left to the copier.
+        let needs_entries = standing.is_some() && !is_inherited && !log.is_replicated();
         // What a group has passed over in a compacted topic is older than what it has read since, so it does not go back.
         let last = is_table.then(|| self.leave_behind((group, topic, index), log, &entries, cx)).flatten();
         let standing = last.map(|number| log.standing_since(clusters, number)).or(standing).or_else(began);

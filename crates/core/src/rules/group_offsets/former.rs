@@ -226,7 +226,12 @@ impl Lookup {
     }
 
     fn own_entries(&self, group: &Group, place: &Place) -> Result<Entries, Unknown> {
-        Entries::read(&self.logs, place, self.own.iter().filter_map(|id| Some((*id, group.get(*id, place)?))))
+        Entries::read(
+            &self.logs,
+            &group.id,
+            place,
+            self.own.iter().filter_map(|id| Some((*id, group.get(*id, place)?))),
+        )
     }
 
     /// The entries that this chain would have if it had got the group's newest commit.
@@ -289,7 +294,7 @@ impl Lookup {
         let answers: BTreeMap<ClusterId, Struct> =
             commits.placement.clusters_of(holder).filter_map(stored).collect();
         let Entries { all, metadata, is_replaced } =
-            Entries::read(logs, place, answers.iter().map(|(id, of)| (*id, of)))?;
+            Entries::read(logs, &group.id, place, answers.iter().map(|(id, of)| (*id, of)))?;
         if is_replaced {
             return Err(Unknown);
         }
@@ -368,11 +373,12 @@ impl Entries {
     /// Reads what the clusters of the chain with these `logs` have stored.
     fn read<'a>(
         logs: &OneLog,
+        group: &str,
         (topic, index): &Place,
         stored: impl Iterator<Item = (ClusterId, &'a Struct)>,
     ) -> Result<Self, Unknown> {
         let (commits, mut found) = (logs.commits(topic, *index).ok_or(Unknown)?, Vec::new());
-        let mut is_replaced = false;
+        let (corrections, mut is_replaced) = (logs.topics.corrections(group), false);
         for (cluster, partition) in stored {
             if partition.i16("ErrorCode") != 0 {
                 return Err(Unknown);
@@ -380,7 +386,7 @@ impl Entries {
             let mut metadata = partition.str("Metadata").to_owned();
             let entry = commits.read(cluster, partition.int("CommittedOffset"), &mut metadata);
             let entry = entry.filter(|entry| !logs.topics.is_stale(topic, cluster, entry));
-            match entry {
+            match entry.and_then(|entry| logs.corrected(&corrections, (topic, *index), cluster, entry)) {
                 Some(entry) if commits.placement.was_on(commits.holder, entry.moves()) => {
                     found.push(((cluster, entry), metadata));
                 }

@@ -29,6 +29,7 @@ mod recover;
 mod remembered;
 mod replicated;
 mod settings;
+mod standbys;
 mod transaction;
 pub(crate) mod uncommitted;
 
@@ -116,7 +117,7 @@ pub(crate) fn begin(request: Request, one_log: Arc<OneLog>, cx: &Context<'_>, no
             }
         },
         key if is_alteration(key) => settings::begin(key, &request.body, &one_log),
-        key => delete::begin(key, &request.body, &one_log),
+        key => delete::begin(key, &request.body, one_log, cx),
     }
 }
 

@@ -1,0 +1,295 @@
+//! The turn of one group: reads its commits on both clusters, and carries out their steps.
+
+use super::{
+    coordinators::{Coordinators, DELETED},
+    plan::{Plan, read, stamped},
+};
+use crate::{
+    kafka::{CallError, Log, admin::groups::Commits},
+    replication::link::Fault,
+};
+use pointsman_core::{
+    Now,
+    log::{ClusterId, CommitStep, Missed, Rule},
+    support::error::UNKNOWN_MEMBER_ID,
+};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+/// For so long members on the standby may block the commits of their group. A placeholder has its name or has expired by then.
+const BLOCKED: Duration = Duration::from_secs(10);
+/// The same for members that may have joined through Pointsman. After a planned switch they may commit there until their sessions end.
+const BLOCKED_BY_CLIENTS: Duration = Duration::from_secs(60);
+const DIRECT_READER: &str = "the group seems to read this standby directly; give those consumers another group id, and delete the group there";
+
+/// What is remembered of a group between its turns.
+#[derive(Default)]
+pub(super) struct Group {
+    /// Its numbers on the active cluster at the last turn, in order.
+    positions: Vec<(Log, i64)>,
+    /// The partitions that were deleted, reset or committed directly there, until the standby has followed.
+    outdated: BTreeSet<Log>,
+    /// The topics that it keeps from being settled; `None`: its commits on the standby were not read.
+    pub(super) unsettled: Option<BTreeSet<Arc<str>>>,
+    pub(super) members: Blockers,
+    /// Why its last turn has failed.
+    pub(super) fault: Option<Fault>,
+}
+
+/// The members that a group has on the standby.
+#[derive(Clone, Copy, Default)]
+pub(super) enum Blockers {
+    #[default]
+    None,
+    Since(Now),
+    /// Further ones are alive, so they stay.
+    Removed,
+}
+
+pub(super) struct Turn<'a> {
+    pub(super) plan: Plan<'a>,
+    pub(super) known: &'a mut Group,
+    pub(super) source: &'a mut Coordinators,
+    pub(super) target: &'a mut Coordinators,
+    /// Gets the corrections that were carried out.
+    pub(super) corrected: &'a mut Vec<(Arc<str>, ClusterId, Missed)>,
+}
+
+#[derive(Default)]
+struct Writes {
+    standby: Commits,
+    active: Commits,
+    /// For the standby, if the active cluster refuses its part.
+    originals: Commits,
+    has_conflict: bool,
+}
+
+impl Group {
+    /// Whether a further turn would find nothing to do for a group that no cluster lists.
+    pub(super) fn is_empty(&self) -> bool {
+        self.positions.is_empty() && self.outdated.is_empty()
+    }
+
+    fn position(&self, log: &Log) -> Option<i64> {
+        self.positions.binary_search_by(|(known, _)| known.cmp(log)).ok().map(|at| self.positions[at].1)
+    }
+}
+
+impl Turn<'_> {
+    /// While the standby is down, this only notes what it misses.
+    pub(super) async fn run(mut self) -> Result<(), Fault> {
+        let Plan { link, group, .. } = self.plan;
+        self.known.unsettled = None;
+        // A reset reaches the active cluster first, so in this order it is not undone.
+        let found = match link.is_up() {
+            true => self.target.committed(group).await,
+            false => Err(link.target.transient("it is down")),
+        };
+        let present = self.source.committed(group).await?;
+        let missed = self.observe(&present).await?;
+        self.correct_source(&present).await;
+        let outcome = match found {
+            Ok(found) => self.follow(&present, &found).await,
+            Err(fault) => Err(fault),
+        };
+        for (log, number) in missed.into_iter().filter(|(log, _)| self.known.outdated.contains(log)) {
+            self.plan.published.note_missed(link.target.id, group, Some(log), number);
+        }
+        let position =
+            |log: &Log| Some((log.clone(), self.plan.position(log, link.source.id, present.get(log))?));
+        self.known.positions = present.keys().filter_map(position).collect();
+        outcome
+    }
+
+    /// The deletions and resets on the active cluster since the last turn. No session has seen direct ones, or an expiry.
+    async fn observe(&mut self, present: &Commits) -> Result<Vec<(Log, Option<i64>)>, Fault> {
+        let Plan { link, group, .. } = self.plan;
+        let gone = self.known.positions.iter().map(|(log, _)| log).filter(|log| !present.contains_key(*log));
+        let (gone, mut missed) = (gone.cloned().collect(), Vec::new());
+        for log in self.existing(gone).await? {
+            link.around.groups.forget_partition(group, &log.0, log.1);
+            missed.push((log, None));
+        }
+        for (log, before) in &self.known.positions {
+            let commit = present.get(log);
+            let Some((entry, number)) =
+                commit.and_then(read).zip(self.plan.position(log, link.source.id, commit))
+            else {
+                continue;
+            };
+            if number < *before && entry.stamp.is_none_or(|stamp| stamp.home) {
+                missed.push((log.clone(), Some(number)));
+            } else if number > *before && entry.stamp.is_none() {
+                self.known.outdated.insert(log.clone());
+            }
+        }
+        self.known.outdated.extend(missed.iter().map(|(log, _)| log.clone()));
+        Ok(missed)
+    }
+
+    /// Those of these partitions that the active cluster still has. Commits vanish with their topic, and a cluster that has lost its data must
+    /// empty no copy.
+    async fn existing(&mut self, mut logs: Vec<Log>) -> Result<Vec<Log>, Fault> {
+        let Plan { link, published, .. } = &self.plan;
+        let topology = link.source.cluster.topology.load();
+        logs.retain(|(topic, _)| {
+            topology.topics.contains_key(topic)
+                && !published.topics.is_replaced(link.source.id, topic, &topology)
+        });
+        if self.source.brokers.offsets(&logs).await.len() < logs.len() {
+            (link.source.look_up)(&[]);
+            return Err(link.source.transient("a partition with a deleted commit has no leader"));
+        }
+        Ok(logs)
+    }
+
+    /// Repeats on the active cluster what it has missed as a standby. A running group could commit at the same moment, so it is left alone.
+    async fn correct_source(&mut self, present: &Commits) {
+        let Plan { link, group, .. } = self.plan;
+        if !self.plan.corrections.contains_key(&link.source.id) {
+            return;
+        }
+        let writes = Commits::from_iter(present.iter().filter_map(|(log, commit)| {
+            let entry = read(commit)?;
+            let right = self.plan.corrected(log, link.source.id, entry);
+            (right != Some(entry))
+                .then(|| (log.clone(), right.map_or(DELETED, |right| stamped(right, Some(commit)))))
+        }));
+        if writes.is_empty() || (!link.around.groups.is_running(group) && self.write_source(writes).await) {
+            self.end_correction(link.source.id);
+        }
+    }
+
+    /// Returns whether the active cluster has taken them. It refuses while the group has members.
+    async fn write_source(&mut self, writes: Commits) -> bool {
+        matches!(self.source.write(self.plan.link, self.plan.group, writes).await, Ok(Ok(())))
+    }
+
+    fn end_correction(&mut self, on: ClusterId) {
+        self.corrected
+            .extend(self.plan.corrections.get(&on).map(|done| (self.plan.group.into(), on, done.clone())));
+    }
+
+    async fn follow(&mut self, present: &Commits, found: &Commits) -> Result<(), Fault> {
+        let link = self.plan.link;
+        let Writes { mut standby, active, originals, has_conflict } = self.steps(present, found);
+        if !Rule::Offsets.holds() {
+            return Ok(());
+        }
+        // A correction would overrule the new entries too.
+        let is_overruled = self.plan.corrections.contains_key(&link.source.id);
+        if !active.is_empty() && (is_overruled || !self.write_source(active).await) {
+            standby.extend(originals);
+        }
+        let deleted = standby.extract_if(.., |_, commit| commit.offset < 0).map(|(log, _)| log).collect();
+        standby.extend(self.existing(deleted).await?.into_iter().map(|log| (log, DELETED)));
+        self.write_target(&standby, found).await?;
+        self.known.outdated.clear();
+        self.end_correction(link.target.id);
+        if has_conflict { Err(Fault::Lasting(DIRECT_READER.into())) } else { Ok(()) }
+    }
+
+    fn steps(&mut self, present: &Commits, found: &Commits) -> Writes {
+        let Plan { link, group, .. } = self.plan;
+        let (mut writes, mut unsettled) = (Writes::default(), BTreeSet::new());
+        let is_running = link.around.groups.is_running(group);
+        for log in present.keys().chain(found.keys().filter(|log| !present.contains_key(*log))) {
+            let (present, found, is_outdated) =
+                (present.get(log), found.get(log), self.known.outdated.contains(log));
+            let (step, entry) = (self.plan.step(log, [present, found], is_outdated), found.and_then(read));
+            let is_original = entry.is_some_and(|entry| entry.is_original());
+            let is_settled = self.plan.published.is_settled(&log.0, link.target.id);
+            let is_needed = match step {
+                CommitStep::Keep => false,
+                CommitStep::HandOver { .. } => !is_original,
+                _ => entry.is_some_and(|entry| entry.stamp.is_none()),
+            };
+            unsettled.extend((is_needed && !is_settled).then(|| log.0.clone()));
+            // Errands copy these, each after the records of its transaction.
+            let has_errands = || link.covers(&log.0) && link.is_awaited();
+            match step {
+                CommitStep::Keep => {}
+                CommitStep::Conflict => writes.has_conflict = true,
+                CommitStep::Copy(_)
+                    if has_errands() && !is_outdated && !self.plan.is_overruled(log, entry) => {}
+                CommitStep::Copy(copy) => drop(writes.standby.insert(log.clone(), stamped(copy, present))),
+                CommitStep::Delete => drop(writes.standby.insert(log.clone(), DELETED)),
+                // An original counts where it is, so nothing has to race with the group's next commit.
+                CommitStep::Release(_) | CommitStep::HandOver { .. } if is_original && is_running => {}
+                CommitStep::Release(copy) => drop(writes.standby.insert(log.clone(), stamped(copy, found))),
+                CommitStep::HandOver { copy, original } => {
+                    writes.active.insert(log.clone(), stamped(copy, found));
+                    writes
+                        .originals
+                        .extend((is_needed && !is_settled).then(|| (log.clone(), stamped(original, found))));
+                }
+            }
+        }
+        self.known.unsettled = Some(unsettled);
+        writes
+    }
+
+    async fn write_target(&mut self, writes: &Commits, found: &Commits) -> Result<(), Fault> {
+        let Plan { link, group, .. } = self.plan;
+        let answer =
+            if writes.is_empty() { Ok(()) } else { self.target.write(link, group, writes.clone()).await? };
+        if !matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
+            if let Blockers::Since(_) = self.known.members {
+                self.known.members = Blockers::None;
+            }
+            return link.target.part(Some(answer));
+        }
+        if link.view().serving.contains(&link.target.id) {
+            let why = "the group has members there, and only their next commit can bring its position";
+            return if self.follows_alone(writes, found) { Ok(()) } else { Err(link.target.transient(why)) };
+        }
+        let mut replaced = writes.keys().filter_map(|log| read(found.get(log)?));
+        let may_be_direct = replaced.any(|entry| entry.stamp.is_none()) || self.plan.has_direct_reader(found);
+        let unblocked = self.unblock(may_be_direct).await;
+        if self.plan.has_positions(writes, found) {
+            Ok(())
+        } else {
+            unblocked.and(link.target.part(Some(answer)))
+        }
+    }
+
+    /// Whether the standby has at least the positions of the last turn. Sessions write there in the name of the group's members.
+    fn follows_alone(&self, writes: &Commits, found: &Commits) -> bool {
+        writes.iter().all(|(log, commit)| {
+            let [has, wanted] = [found.get(log), Some(commit)]
+                .map(|commit| self.plan.position(log, self.plan.link.target.id, commit));
+            has == wanted
+                || (has < wanted && self.known.position(log).is_some_and(|before| Some(before) <= has))
+        })
+    }
+
+    /// Removes members that the standby does not expire. After a failover they would keep their partitions.
+    ///
+    /// `may_be_direct`: a commit there has no stamp. A consumer that bypasses Pointsman would rejoin at the copied position, and skip records.
+    async fn unblock(&mut self, may_be_direct: bool) -> Result<(), Fault> {
+        let Plan { link, group, .. } = self.plan;
+        let (members, standby) = (&link.around.members, &link.target.cluster.name);
+        let since = match self.known.members {
+            Blockers::Removed => return Ok(()),
+            _ if members.is_forming() || members.placeholder(standby, group).is_some() => {
+                self.known.members = Blockers::None;
+                return Ok(());
+            }
+            Blockers::Since(since) => since,
+            Blockers::None => link.now(),
+        };
+        self.known.members = Blockers::Since(since);
+        let (side, mut admin) = self.target.of(group).await?;
+        let Some(found) = side.members(&mut admin, group).await? else { return Ok(()) };
+        let has_clients = !link.view().exclusive.contains(&side.id)
+            || found.members.iter().any(|member| members.has_joined(standby, group, &member.id));
+        if link.now() < since + if has_clients { BLOCKED_BY_CLIENTS } else { BLOCKED } {
+            return Ok(());
+        } else if may_be_direct && Rule::DirectReader.holds() {
+            return Err(Fault::Lasting(DIRECT_READER.into()));
+        }
+        let _writing = link.begin_write().await;
+        side.ask(admin.remove_from_standby(standby, &found)).await?;
+        self.known.members = Blockers::Removed;
+        Ok(())
+    }
+}
