@@ -380,6 +380,17 @@ impl Cluster {
         self.replicas(topic, |log| log.read(log.start(), log.end(), usize::MAX, true).unwrap_or_default())
     }
 
+    /// The highest end offset among the replicas of each partition of a topic.
+    pub fn ends(&self, topic: &str) -> std::collections::BTreeMap<i32, i64> {
+        let world = self.shared.lock();
+        let id = world.image.topics.get(topic).map(|topic| topic.id);
+        let logs =
+            world.brokers.iter().flat_map(|broker| &broker.logs).filter(|((of, _), _)| Some(*of) == id);
+        let mut ends = Vec::from_iter(logs.map(|((_, index), log)| (*index, log.end())));
+        ends.sort_unstable();
+        ends.into_iter().collect()
+    }
+
     /// A number that grows whenever a Fetch finds records of a topic.
     pub fn fetches(&self, topic: &str) -> usize {
         self.replicas(topic, |log| log.fetches).into_iter().sum()

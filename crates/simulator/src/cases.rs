@@ -66,6 +66,25 @@ const RARE: &[Case] = &[
         plain,
         &[DESTROY, RETURN.fault(0, Fault::Disk(Duration::from_secs(4))).pause(6_000)],
     ),
+    case(
+        "reset-on-crossed-chains",
+        crossed,
+        &[
+            MIGRATE,
+            Step::of(Event::Switch { chain: 1, strays: false }),
+            KILL,
+            RETURN.fault(500, RESTART).pause(0),
+            Step::of(Event::Reset).pause(0),
+            lose(Ending::Sudden),
+            RETURN,
+        ],
+    ),
+    case("commits-on-crossed-chains", crossed, &[QUIET.fault(0, RESTART), DESTROY_SECOND]),
+    case(
+        "synchronous-on-crossed-chains",
+        |usual| Setup { synchronous: Some(Synchronous::Clean), ..crossed(usual) },
+        &[SWITCH, DESTROY, RETURN.pause(6_000), DESTROY_SECOND],
+    ),
     case("tombstones-expire", plain, &[LOSE_STANDBY.pause(80_000), RETURN, SWITCH]),
     case("migration-with-a-lag", mesh, &[MIGRATE.lag(700).pause(6_000), DESTROY]),
     case(
@@ -171,19 +190,6 @@ const FAILING: &[Case] = &[
         &[Step::of(Event::LoseCommitAnswer).pause(0), SWITCH],
     ),
     case(
-        "reset-on-crossed-chains",
-        crossed,
-        &[
-            MIGRATE,
-            Step::of(Event::Switch { chain: 1, strays: false }),
-            KILL,
-            RETURN.fault(500, RESTART).pause(0),
-            Step::of(Event::Reset).pause(0),
-            lose(Ending::Sudden),
-            RETURN,
-        ],
-    ),
-    case(
         "switch-points-fail-over-and-back",
         switch_points,
         &[
@@ -192,12 +198,6 @@ const FAILING: &[Case] = &[
             KILL,
             RETURN,
         ],
-    ),
-    case("commits-on-crossed-chains", crossed, &[QUIET.fault(0, RESTART), DESTROY_SECOND]),
-    case(
-        "synchronous-on-crossed-chains",
-        |usual| Setup { synchronous: Some(Synchronous::Clean), ..crossed(usual) },
-        &[SWITCH, DESTROY, RETURN.pause(6_000), DESTROY_SECOND],
     ),
 ];
 

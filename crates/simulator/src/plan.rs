@@ -41,6 +41,10 @@ pub(crate) enum Event {
         chain: usize,
     },
     Return,
+    /// The writers go on until no log is longer on the standby than on the active cluster.
+    Outgrow {
+        chain: usize,
+    },
     /// The topic `orders` moves to the other chain.
     Migrate,
     /// A group of `orders` is reset to the beginning.
@@ -162,20 +166,24 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
 }
 
 /// These orders of events often fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
-fn leave_open_faults_to_cases(setup: &Setup, steps: &mut [Step]) {
+fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
     let (mut has_migrated, last) = (false, steps.len().saturating_sub(1));
     for at in 0..steps.len() {
         match &mut steps[at].event {
             Event::Migrate => has_migrated = true,
-            // `former-chain-is-destroyed-twice`, `migration-back-to-a-replaced-cluster`, `commits-on-crossed-chains`
-            Event::Lose { ending: ending @ Ending::Destroyed, .. }
-                if (has_migrated && at < last) || setup.shares_clusters() =>
-            {
+            // `former-chain-is-destroyed-twice`, `migration-back-to-a-replaced-cluster`
+            Event::Lose { ending: ending @ Ending::Destroyed, .. } if has_migrated && at < last => {
                 *ending = Ending::Killed;
             }
             // `old-cluster-fails-after-a-switch`
             Event::LoseStandby { .. } if at > 0 => steps[at - 1].pause += Duration::from_secs(4),
             _ => {}
+        }
+    }
+    // `switch-points-fail-over-and-back`
+    for at in (0..steps.len()).rev().filter(|_| setup.strands_records()) {
+        if let Event::Switch { chain, .. } | Event::Lose { chain, .. } = steps[at].event {
+            steps.insert(at, Step::of(Event::Outgrow { chain }).pause(0));
         }
     }
 }

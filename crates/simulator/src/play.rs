@@ -2,6 +2,7 @@
 
 mod evidence;
 mod outages;
+mod positions;
 mod world;
 
 use crate::{
@@ -154,6 +155,7 @@ impl Play {
             Event::Lose { chain, ending } => self.lose(chain, ending, step),
             Event::LoseStandby { chain } => self.lose_standby(chain, step),
             Event::Partition { chain } => self.partition(chain),
+            Event::Outgrow { chain } => self.outgrow_standby(chain),
             Event::Return => self.bring_back(step),
             Event::Replicate => self.restart_with(|setup| setup.is_replicated = true),
             Event::Exclude => self.restart_with(|setup| setup.excludes_orders = true),

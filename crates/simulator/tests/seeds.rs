@@ -53,17 +53,17 @@ fn the_first_seeds_of_each_kind_have_no_violation() {
     }
 }
 
-/// Most days with switch points return to a cluster, so they cannot avoid the fault of `switch-points-fail-over-and-back`.
 #[test]
 #[ignore = "needs minutes"]
-fn the_first_seeds_without_a_copy_have_only_the_open_fault() {
-    for seed in 700_000..700_200 {
-        let (has_passed, text) = run(&format!("--seed {seed}"));
-        let mut faults = text.lines().skip(1).take_while(|line| line.starts_with(' '));
-        assert!(
-            has_passed || (text.contains("switch_point") && faults.all(|line| line.contains(REREAD))),
-            "{text}"
-        );
+fn the_first_seeds_without_a_copy_have_no_violation() {
+    simulate("--seeds 700000..700200");
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn crossed_chains_have_no_violation() {
+    for case in ["commits", "synchronous", "reset"] {
+        simulate(&format!("--case {case}-on-crossed-chains --seeds 0..10"));
     }
 }
 
@@ -108,11 +108,8 @@ fn the_open_faults_are_still_found() {
     for (case, violation) in [
         ("old-cluster-fails-after-a-switch", REREAD),
         ("commit-resent-after-a-switch", ERROR),
-        ("reset-on-crossed-chains", LOST),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),
-        ("commits-on-crossed-chains", "the commits are not copied"),
-        ("synchronous-on-crossed-chains", REREAD),
     ] {
         assert!(
             (0..SEARCHED).any(|seed| finds(&format!("--case {case} --seed {seed}"), violation)),
