@@ -18,7 +18,7 @@ type Api = (i16, i16);
 /// A topic and an index.
 pub(crate) type Partition<'a> = (&'a str, i32);
 
-const PRODUCE: Api = (0, 9);
+const PRODUCE: Api = (0, 8);
 const FIND_COORDINATOR: Api = (10, 2);
 const FETCH: Api = (1, 11);
 const LIST_OFFSETS: Api = (2, 5);
