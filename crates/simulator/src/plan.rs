@@ -167,17 +167,10 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
 
 /// These orders of events often fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
 fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
-    let (mut has_migrated, last) = (false, steps.len().saturating_sub(1));
-    for at in 0..steps.len() {
-        match &mut steps[at].event {
-            Event::Migrate => has_migrated = true,
-            // `former-chain-is-destroyed-twice`, `migration-back-to-a-replaced-cluster`
-            Event::Lose { ending: ending @ Ending::Destroyed, .. } if has_migrated && at < last => {
-                *ending = Ending::Killed;
-            }
-            // `old-cluster-fails-after-a-switch`
-            Event::LoseStandby { .. } if at > 0 => steps[at - 1].pause += Duration::from_secs(4),
-            _ => {}
+    // `old-cluster-fails-after-a-switch`
+    for at in 1..steps.len() {
+        if matches!(steps[at].event, Event::LoseStandby { .. }) {
+            steps[at - 1].pause += Duration::from_secs(4);
         }
     }
     // `switch-points-fail-over-and-back`
