@@ -167,6 +167,14 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
 
 /// These orders of events often fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
 fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
+    // A replacement that another chain uses too gets no records from before a migration.
+    let (last, migration) =
+        (steps.len().saturating_sub(1), steps.iter().position(|step| matches!(step.event, Event::Migrate)));
+    for step in &mut steps[migration.filter(|_| setup.shares_clusters()).unwrap_or(last)..last] {
+        if let Event::Lose { ending: ending @ Ending::Destroyed, .. } = &mut step.event {
+            *ending = Ending::Killed;
+        }
+    }
     // `old-cluster-fails-after-a-switch`
     for at in 1..steps.len() {
         if matches!(steps[at].event, Event::LoseStandby { .. }) {

@@ -215,8 +215,10 @@ fn a_deletion_that_a_failover_has_overtaken_is_named_until_it_is_repeated() {
 #[test]
 fn a_planned_switch_takes_a_topic_along_that_it_has_not_seen_before() {
     let mut world = World::new(2);
+    world.main = world.main.replace("hold: 1s", "hold: 1s, catch_up: 20s");
     world.add_instance("{ file: state.json }\nreadiness: { enabled: false }");
-    let open = world.client.begin(ORDERS, "a");
+    world.write_copied(ORDERS, "a");
+    let open = world.client.begin(ORDERS, "b");
     let mut switch = world.program("switch --to secondary").spawn().expect("the binary");
     world.until_logged("the switch waits for 1 open transactions");
     world.direct[PRIMARY].create(NEW.0, 1, &[]);

@@ -107,7 +107,10 @@ impl Refiller {
         }
         let settings = topics.configure(vec![(topic.clone(), Reach::Both)]).await.remove(topic);
         let settings = self.from.side.part(settings.map(Ok))??;
-        if let Some(name) =
+        if settings.tombstones.is_some() {
+            // The polls of the cleanup policies have not reached it yet.
+            return Ok(());
+        } else if let Some(name) =
             settings.unapplied.or(settings.sets_timestamps.then_some("message.timestamp.type"))
         {
             return Err(Fault::Lasting(format!("a copy would differ because of {name}")));
