@@ -1,5 +1,7 @@
 //! A cluster returns with other records than it had: fewer at the start or at the end, or those of a producer that bypasses Pointsman.
 
+mod apache;
+
 use super::{client::*, world::*};
 use pointsman_sandbox::client::batch::{Record, Stamp, encode};
 use pointsman_testkit::etcd::etcd_or_skip;
@@ -38,7 +40,7 @@ impl World {
     pub(super) fn until_ready(&self, standby: usize) {
         until(|| {
             let copy = progress(self.instances.last().expect("an instance"), standby);
-            let protection = self.status()["virtual_clusters"][0]["one_log"]["synchronous"].take();
+            let protection = self.status()["virtual_clusters"][0]["one_log"]["synchronous"].clone();
             let is_ready = copy["ready"] == true && copy["state"] == "following" && copy["lag_records"] == 0;
             (is_ready && protection["protected"] != false)
                 .then_some(())
@@ -55,7 +57,7 @@ impl World {
     }
 
     /// Writes directly to the primary until an alarm stands, and returns those records.
-    pub(super) fn write_until_alarm(&self, direct: &Client) -> String {
+    fn write_until_alarm(&self, direct: &Client) -> String {
         let count = Cell::new(0);
         until(|| {
             direct.write(ORDERS, &count.replace(count.get() + 1).to_string());
@@ -275,4 +277,21 @@ fn a_used_up_fetch_quota_costs_the_protection_and_no_acknowledgement() {
     world.until_logged("the fetch quota of Pointsman's user is used up");
     world.clusters[PRIMARY].throttle_fetches(Duration::ZERO);
     world.until_ready(SECONDARY);
+}
+
+#[test]
+fn a_copy_that_was_compacted_directly_is_unprotected_and_then_begins_anew() {
+    let world = synchronous(2).start();
+    world.until_ready(SECONDARY);
+    ["k=1", "k=2", "last=3"].iter().for_each(|word| _ = world.client.write(ORDERS, word));
+    world.direct[SECONDARY].set(ORDERS.0, "cleanup.policy", "compact");
+    world.clusters[SECONDARY].compact(ORDERS.0);
+    world.until_reported(SECONDARY, ORDERS, &json!({ "verdict": "not_ready", "flaw": "settings" }));
+    until_eq(|| world.status()["virtual_clusters"][0]["one_log"]["synchronous"]["protected"].clone(), &false);
+
+    world.direct[SECONDARY].set(ORDERS.0, "cleanup.policy", "delete");
+
+    world.until_ready(SECONDARY);
+    world.switch(SECONDARY);
+    assert_eq!(world.client.numbered(ORDERS), "0:k=1 1:k=2 2:last=3");
 }

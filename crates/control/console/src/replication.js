@@ -67,6 +67,10 @@ export function protection({ one_log }) {
 export function* protectionProblems({ chain, label }, page) {
   const synchronous = chain.one_log?.synchronous;
   if (!synchronous || synchronous.protected) return;
+  if (synchronous.standbys.some((standby) => standby.in_sync)) {
+    yield ["bad", `Not all topics of ${label} are protected`, page];
+    return;
+  }
   const effects = [
     synchronous.refusing ? "writes are refused" : "new records are unprotected",
     synchronous.failover_blocked && "a failover needs force",

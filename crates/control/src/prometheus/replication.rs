@@ -80,7 +80,7 @@ pub(super) const TOPIC_LAG_SECONDS: Family = family(
 pub(super) const PROTECTED: Family = family(
     "pointsman_replication_protected",
     "gauge",
-    "1 if a chain with synchronous replication has a standby in sync.",
+    "1 if a chain with synchronous replication has a standby in sync that needs no operator.",
     |i, p| protection(i, p, |of| flag(of.protected)),
 );
 pub(super) const PROTECTION_CHANGED: Family = family(

@@ -228,7 +228,7 @@ impl Standing {
         let evidence = Evidence {
             stage: places.map_or(Stage::Absent, Places::stage),
             needs_operator: partition.need().is_some(),
-            is_checked: is_checked && common.is_same_topic && end.is_some(),
+            is_checked: is_checked && !partition.memory.needs_audit && common.is_same_topic && end.is_some(),
             has_settings: common.unapplied.is_none(),
             lag: partition.memory.lag,
             commits_age: common.commits_age,

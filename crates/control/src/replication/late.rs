@@ -203,7 +203,11 @@ impl Deliverer {
         let (end, has_unmatched_keys) = (records.end(), records.has_unmatched_keys());
         let log_end = order.log_end.filter(|_| end >= order.place.number(order.place.end));
         link.edit(log, |known| {
-            known.memory.note_delivery(Delivered { end, log_end, has_unmatched_keys }, link.now())
+            known.memory.note_delivery(
+                Delivered { end, log_end, has_unmatched_keys },
+                records.writer(),
+                link.now(),
+            );
         });
         Ok(())
     }

@@ -21,7 +21,7 @@ use pointsman_core::{
     log::{
         self, ClusterId, Logs, Places, Span, Stage, Topics,
         copy::Cursor,
-        settings::Ledger,
+        settings::{CLEANUP_POLICY, Ledger},
         standby::Policy,
         synchronous::{Marks, Synchronous},
     },
@@ -379,6 +379,15 @@ impl Link {
         self.policies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// What the standby has compacted by another cleanup policy stays lost when that is corrected.
+    pub(super) fn set_policy(&self, topic: &Arc<str>, policy: Policy) {
+        let before = self.policies().insert(topic.clone(), policy).and_then(|before| before.unapplied);
+        if before == Some(CLEANUP_POLICY) && policy.unapplied != before && self.view().share.leads {
+            let all = (topic.clone(), 0)..(topic.clone(), i32::MAX);
+            self.partitions().range_mut(all).for_each(|(_, partition)| partition.memory.needs_audit = true);
+        }
+    }
+
     pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
         self.activity.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -412,7 +421,7 @@ impl Link {
         let is_own =
             if self.is_transactional(&log.0) { view.share.has_commits() } else { view.share.has(log) };
         match view.share.leads {
-            true => is_own || self.now() < of.taken_until || !is_steady(),
+            true => is_own || self.now() < of.taken_until || of.memory.needs_audit || !is_steady(),
             false => is_own && is_steady(),
         }
     }

@@ -29,6 +29,8 @@ use tokio::{sync::oneshot, time::sleep};
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Partitions in one round. Their places are stored together.
 const ROUND: usize = 2_000;
+/// Failures in a row after which the standby's topics are listed.
+const LISTED_AFTER: u32 = 3;
 
 struct Survey {
     link: Arc<Link>,
@@ -156,6 +158,14 @@ impl Survey {
         // In this order a copy cannot seem longer than its source.
         let (mut targets, mut sources) = (self.target.offsets(&due).await, self.source.offsets(&due).await);
         self.configure_round(&targets).await;
+        let stays_silent = |key: &Log| {
+            !targets.contains_key(key)
+                && link.partitions().get(key).is_some_and(|known| known.failures == LISTED_AFTER)
+        };
+        if due.iter().any(stays_silent) {
+            // Only a list of all topics shows that one was deleted.
+            (link.target.look_up)(&[]);
+        }
         let subjects = Vec::from_iter(due.iter().zip(before).filter_map(|(key, before)| {
             let subject = Subject::new(&link, key, before, [sources.remove(key), targets.remove(key)]);
             subject.map_err(|fault| link.give_back(key, Err(fault))).ok()

@@ -1,12 +1,16 @@
 //! Chains with `replication: synchronous`: the inputs of their [machine](pointsman_core::log::synchronous::Membership), and its decisions.
 
 use super::super::{chain::Chain, reconciler::Reconciler};
-use crate::{clock::Clock, replication::Vote};
+use crate::{
+    clock::Clock,
+    replication::{Copier, Vote},
+};
 use pointsman_core::{
     cluster::health::Standing,
     fleet::facts::Fact,
     log::{
         ClusterId, Rule,
+        standby::Flaw,
         synchronous::{Input, Synchronous, Transition},
     },
     observe::replication::{NOT_COVERED, Protection, SyncStandby},
@@ -110,8 +114,19 @@ impl Chain {
         };
         let (since, waits) =
             (self.clusters.iter().filter_map(|name| self.in_sync_since(name)).min(), &logs.sync.waits);
+        let is_flawed = |copier: &Copier| {
+            let lasting = [Some(Flaw::Settings), Some(Flaw::Stopped)];
+            copier
+                .progress()
+                .topics
+                .iter()
+                .any(|copy| lasting.contains(&copy.flaw) && self.copy.is_synchronous(&copy.topic))
+        };
+        let protects = |name: &Arc<str>| {
+            self.in_sync_since(name).is_some() && !logs.copiers.to(name).is_some_and(is_flawed)
+        };
         Some(Protection {
-            protected: since.is_some(),
+            protected: self.clusters.iter().any(protects),
             since_ms: since.or(logs.sync.left_ms).unwrap_or(started_ms),
             refusing: since.is_none() && self.copy.synchronous.refuses,
             failover_blocked: since.is_none() && !self.copy.synchronous.unclean_failover,

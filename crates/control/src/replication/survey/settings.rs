@@ -81,7 +81,7 @@ impl Survey {
             self.compared.insert(topic.clone(), now);
             match outcomes.remove(&topic).filter(|_| reach == Reach::Both) {
                 Some(Ok(settings)) => {
-                    self.link.policies().insert(topic.clone(), settings.policy());
+                    self.link.set_policy(&topic, settings.policy());
                     self.configured.insert(topic, (now, settings));
                 }
                 Some(Err(fault)) => drop(self.unconfigured.insert(topic, fault)),

@@ -1,4 +1,4 @@
-//! Compares a table at the end of a first copy that has taken longer than its source keeps tombstones.
+//! Carries out each [`Step::Audit`](pointsman_core::log::standby::Step::Audit), one partition at a time.
 
 use super::{compare::Outcome, partitions::Comparer};
 use crate::replication::link::{Link, Owner};
@@ -17,7 +17,8 @@ pub(in crate::replication) async fn run(link: Arc<Link>) {
         let mut comparer = Comparer::new(&link);
         for key in due {
             let outcome = comparer.audit(&key).await.map(|outcome| {
-                let is_sound = !matches!(outcome, Outcome::Different(_, FindingKind::Extra, _));
+                let is_sound =
+                    !matches!(outcome, Outcome::Different(_, FindingKind::Extra | FindingKind::Missing, _));
                 link.edit(&key, |partition| partition.memory.note_audit(is_sound, link.now()));
             });
             link.take_over(&key);

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `jobs.rs` | keeps the reports, and ends comparisons that nobody asks for |
 //! | `partitions.rs` | decides whether a partition can be compared, and up to where |
-//! | `audit.rs` | uses the same comparison at the end of a long first copy |
+//! | `audit.rs` | uses the same comparison for a copy that compaction may have changed |
 //! | `reader.rs` | reads one cluster through its spans or places |
 //! | `compare.rs` | tells differences from retention and compaction |
 

@@ -4,7 +4,7 @@
 
 use super::{
     fetched::{BadBatch, FetchedBatch},
-    late::{Late, LateRecords, Owed, batches},
+    late::{Late, LateRecords, Owed, Writer, batches},
     run::{self, Run},
 };
 use crate::log::{Rule, Span};
@@ -207,6 +207,11 @@ impl Owed for ForeignRecords {
         batches(&self.due(), batch_bytes, |batch, end| {
             run::foreign(batch, self.tail.tag, end - self.tail.first)
         })
+    }
+
+    fn writer(&self) -> Writer {
+        let is_direct = |note: &Note| !(Run::is_of_copier(note.producer) || (note.is_old && note.is_covered));
+        if self.notes.iter().any(is_direct) { Writer::Direct } else { Writer::Pointsman }
     }
 
     fn discarded(&self) -> Vec<i64> {

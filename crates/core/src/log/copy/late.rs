@@ -18,6 +18,17 @@ use pointsman_wire::codec::Codec;
 use pointsman_wire::record::Record;
 use std::collections::BTreeMap;
 
+/// Who has written records of a standby's tail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writer {
+    /// The copier, or clients that have gone on.
+    Pointsman,
+    /// Late records do not show it.
+    Unknown,
+    /// A producer that has stayed on that cluster.
+    Direct,
+}
+
 /// Records of a standby that the log may lack. They are read, compared with the log, and then written.
 pub trait Owed: Send + Sync {
     /// The offset to read next on the place's cluster; `None`: it has all records, or is full.
@@ -49,6 +60,11 @@ pub trait Owed: Send + Sync {
 
     /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
     fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch>;
+
+    /// Who has written them.
+    fn writer(&self) -> Writer {
+        Writer::Unknown
+    }
 
     /// The offsets of the records that the log lacks, and does not get.
     fn discarded(&self) -> Vec<i64> {

@@ -13,6 +13,6 @@ pub use fetched::{BadBatch, Fetched, FetchedBatch};
 pub(crate) use fillers::shown_before;
 pub use fillers::{is_filler, without_fillers};
 pub use foreign::{Discards, ForeignRecords, ForeignTail};
-pub use late::{LateRecords, Owed};
+pub use late::{LateRecords, Owed, Writer};
 pub use pack::{Batch, Packed, Packing};
 pub use run::{Cursor, Run};

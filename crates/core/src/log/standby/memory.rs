@@ -3,6 +3,7 @@
 use crate::{
     Now,
     limits::{COPY_LONGEST_QUIET, COPY_QUIET},
+    log::copy::Writer,
 };
 use std::time::Duration;
 
@@ -15,13 +16,15 @@ pub struct Memory {
     pub lag: Duration,
     /// The source has compacted old records that the copy lacks.
     pub is_overtaken: bool,
+    /// The standby may have compacted what the active cluster keeps.
+    pub needs_audit: bool,
     /// When the copy was last seen as a first copy.
     pub(super) rebuilt_at: Option<Now>,
     /// When it last had no key that its source has deleted.
     pub(super) sound_at: Option<Now>,
     /// The progress in the present tail.
     pub(super) delivered: Delivered,
-    /// How often that has reached the standby's end, and when it did so last.
+    /// How often that has reached the standby's end with records that may be direct ones, and when it did so last.
     pub(super) passes: u32,
     pub(super) passed_at: Now,
     /// The tails that have followed each other closely.
@@ -48,7 +51,7 @@ impl Memory {
 
     /// A step was decided for such a copy.
     pub fn note_step(&mut self, is_whole: bool, is_empty: bool, now: Now) {
-        self.is_overtaken = false;
+        (self.is_overtaken, self.needs_audit) = (false, self.needs_audit && !is_empty);
         self.rebuilt_at = if is_whole { self.rebuilt_at } else { Some(now) };
         self.sound_at = if is_empty { Some(now) } else { self.sound_at };
     }
@@ -61,18 +64,19 @@ impl Memory {
     /// An [audit](super::Step::Audit) has ended.
     pub fn note_audit(&mut self, is_equal: bool, now: Now) {
         (self.sound_at, self.is_overtaken) = (is_equal.then_some(now), !is_equal);
+        self.needs_audit &= !is_equal;
     }
 
     /// A delivery has ended.
-    pub fn note_delivery(&mut self, last: Delivered, now: Now) {
+    pub fn note_delivery(&mut self, last: Delivered, writer: Writer, now: Now) {
         self.delivered = Delivered {
             end: last.end,
             log_end: last.log_end.or(self.delivered.log_end),
             has_unmatched_keys: last.has_unmatched_keys || self.delivered.has_unmatched_keys,
         };
-        if last.log_end.is_some() {
+        if last.log_end.is_some() && writer != Writer::Pointsman {
             let recent = if now < self.passed_at + 2 * COPY_LONGEST_QUIET { self.tails } else { 0 };
-            self.tails = recent.saturating_add((self.passes == 0).into());
+            self.tails = recent.saturating_add((self.passes == 0 && writer == Writer::Direct).into());
             (self.passes, self.passed_at) = (self.passes.saturating_add(1), now);
         }
     }
@@ -80,7 +84,7 @@ impl Memory {
     /// When the copy may go on behind a direct writer. Each attempt costs a place, so the wait doubles. A single write costs none.
     pub(super) fn quiet_at(&self) -> Now {
         match (self.tails, self.passes) {
-            (..=1, ..=1) => Now::ZERO,
+            (_, 0) | (..=1, 1) => Now::ZERO,
             (tails, _) => self.passed_at + COPY_LONGEST_QUIET.min(COPY_QUIET * (1 << tails.min(16))),
         }
     }

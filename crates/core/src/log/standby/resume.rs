@@ -22,7 +22,9 @@ impl Facts {
         } else if self.memory.is_overtaken
             || (places.is_whole && self.memory.has_lagged(longest_lag, self.now))
         {
-            return Ok(self.anew(Some(Cause::Tombstones)));
+            return Ok(self.anew(Some(Cause::Compaction)));
+        } else if self.memory.needs_audit {
+            return Ok(Step::Audit);
         }
         let lacks = match self.history(places, end)? {
             History::Whole => None,

@@ -27,7 +27,7 @@ pub enum Step {
         /// Whether the topic is compacted.
         is_table: bool,
     },
-    /// Compare all records of a table's copy, because it may have missed tombstones.
+    /// Compare all records of the copy, because compaction may have made it differ.
     Audit,
     /// The copy is right, and goes on.
     Copy {
@@ -59,8 +59,10 @@ pub enum Cause {
     #[error("late records have expired before they could be delivered")]
     Undelivered,
     /// See [`Policy::longest_lag`](super::Policy::longest_lag).
-    #[error("the copy begins anew: it was behind for longer than delete.retention.ms")]
-    Tombstones,
+    #[error(
+        "the copy begins anew: it was behind for longer than delete.retention.ms, or the standby has compacted too much"
+    )]
+    Compaction,
     /// The standby has deleted too early.
     #[error("the copy begins anew: the standby lacks records that have not expired")]
     History,

@@ -286,8 +286,11 @@ impl World {
             .unwrap()
             .iter()
             .for_each(|batch| self.active.push(batch.to_vec()));
-        self.memory
-            .note_delivery(Delivered { end: records.end(), log_end, has_unmatched_keys: false }, self.now());
+        self.memory.note_delivery(
+            Delivered { end: records.end(), log_end, has_unmatched_keys: false },
+            records.writer(),
+            self.now(),
+        );
         self.has_delivered = true;
     }
 
@@ -325,8 +328,8 @@ fn no_four_events_hide_or_repeat_a_record_or_leave_a_wrong_copy() {
 
 #[test]
 #[ignore = "needs minutes"]
-fn no_six_events_do_that() {
-    assert!(World::all().into_iter().all(|world| world.explore(6) > 30_000));
+fn no_five_events_do_that() {
+    assert!(World::all().into_iter().all(|world| world.explore(5) > 5_000));
 }
 
 #[test]

@@ -15,9 +15,9 @@ pub const NOT_COVERED: [&str; 2] = [
 #[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Protection {
-    /// Whether a standby is in sync.
+    /// Whether a standby is in sync, and none of its synchronous topics needs an operator.
     pub protected: bool,
-    /// Since when that is so or not so, in milliseconds of Unix time. A time without protection begins anew at a restart.
+    /// Since when a standby is in sync, or none is, in milliseconds of Unix time. A time without protection begins anew at a restart.
     pub since_ms: u64,
     /// Whether `without_standby: refuse` refuses writes now.
     pub refusing: bool,

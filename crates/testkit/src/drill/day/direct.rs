@@ -59,7 +59,7 @@ pub(super) fn set(
 }
 
 /// Sets or removes the bytes that each client id may fetch in a second.
-pub(super) fn limit_fetches(cluster: &Cluster, rate: Option<f64>) -> Result<(), String> {
+pub fn limit_fetches(cluster: &Cluster, rate: Option<f64>) -> Result<(), String> {
     let all = Struct::new().with("EntityType", "client-id").with("EntityName", Value::Null);
     let quota = Struct::new()
         .with("Key", "consumer_byte_rate")

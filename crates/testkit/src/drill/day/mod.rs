@@ -4,7 +4,7 @@
 //! events, and what the brokers held.
 
 mod applications;
-mod direct;
+pub mod direct;
 mod endurance;
 mod journal;
 mod jvm;
