@@ -254,6 +254,6 @@ fn a_direct_commit_outlasts_a_switch_and_a_direct_record_on_the_old_cluster() {
     world.direct[PRIMARY].write(ORDERS, "direct");
 
     world.client.write(ORDERS, "b");
-    world.until_reported(PRIMARY, ORDERS, &serde_json::json!({ "state": "stopped" }));
+    until_eq(|| world.client.read(ORDERS).contains("direct"), &true);
     assert_eq!(world.client.committed(GROUP, ORDERS), 90);
 }

@@ -2,7 +2,6 @@
 
 use super::{client::*, world::*};
 use pointsman_testkit::{etcd::etcd_or_skip, kafka, skip::kafka_or_skip};
-use serde_json::json;
 
 const KINDS: [&str; 2] =
     ["asynchronous", "synchronous, copy: { synchronous: { timeout: 2s, unclean_failover: true } }"];
@@ -187,15 +186,16 @@ fn an_uncopied_direct_commit_outlasts_a_switch_and_a_new_copy() {
 }
 
 #[test]
-fn an_uncopied_direct_commit_reaches_the_active_cluster_when_its_own_returns() {
+fn an_uncopied_direct_commit_returns_with_a_cluster_that_is_copied_anew() {
     let world = World::of_kind(KINDS[0]);
     world.until_commits_are_copied(SECONDARY);
     world.direct[PRIMARY].commit("idle", ORDERS, 2);
     world.fail_over();
+    world.clusters[PRIMARY].expire(i64::MAX);
 
     world.revive(PRIMARY);
 
-    world.until_reported(PRIMARY, ORDERS, &json!({ "state": "following" }));
+    world.direct[PRIMARY].until_read(ORDERS, "a b c d");
     until_eq(|| world.direct[SECONDARY].committed("idle", ORDERS), &2);
     assert_eq!(world.client.committed("idle", ORDERS), 2);
 }

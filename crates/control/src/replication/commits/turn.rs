@@ -181,7 +181,11 @@ impl Turn<'_> {
             standby.extend(originals);
         }
         let deleted = standby.extract_if(.., |_, commit| commit.offset < 0).map(|(log, _)| log).collect();
-        standby.extend(self.existing(deleted).await?.into_iter().map(|log| (log, DELETED)));
+        for log in self.existing(deleted).await? {
+            // The stored state may still know the group, which would then begin at the start of the log.
+            link.around.groups.forget_partition(self.plan.group, &log.0, log.1);
+            standby.insert(log, DELETED);
+        }
         self.write_target(&standby, found).await?;
         self.known.outdated.clear();
         self.end_correction(link.target.id);

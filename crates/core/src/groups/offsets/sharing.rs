@@ -97,12 +97,12 @@ impl Table {
         }
     }
 
-    /// Notes a deletion. It counts as a sighting, so that the leader stores the groups again.
+    /// Notes a deletion. It counts as a sighting, so that the groups are stored again.
     pub(super) fn share(&mut self, fact: impl FnOnce() -> Fact) {
         if let Some(journal) = &self.journal {
             journal.note(fact());
-            self.sightings += 1;
         }
+        self.sightings += 1;
     }
 }
 
