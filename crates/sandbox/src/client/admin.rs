@@ -20,6 +20,8 @@ const FETCH: i16 = 1;
 const METADATA: i16 = 3;
 const CREATE_TOPICS: i16 = 19;
 const DELETE_TOPICS: i16 = 20;
+const WRITE_TXN_MARKERS: i16 = 27;
+const DESCRIBE_PRODUCERS: i16 = 61;
 /// From this version on a Fetch names topics by their ids.
 const FETCH_TOPIC_IDS: i16 = 13;
 /// From this version on DeleteTopics takes structures.
@@ -161,6 +163,40 @@ impl Admin {
             }
         }
         Ok(ends)
+    }
+
+    /// Aborts every open transaction in a topic, as `kafka-transactions.sh abort` does for one that hangs (KIP-664).
+    ///
+    /// # Errors
+    /// A leader refused, or did not answer.
+    pub async fn abort_transactions(&self, topic: &str) -> Result<(), ClientError> {
+        self.cluster.know(topic, self.cluster.config().request_timeout).await?;
+        for partition in self.describe(topic).await?.partitions {
+            let connection = self.cluster.node(Lane::Control, partition.leader.node).await?;
+            let named = Struct::new()
+                .with("Name", topic)
+                .with("PartitionIndexes", vec![Value::from(partition.index)]);
+            let asked = Struct::new().with("Topics", vec![named]);
+            let found = connection.call(DESCRIBE_PRODUCERS, 0, &asked).await?;
+            check_each("DescribeProducers", partitions_of(&found))?;
+            let producers =
+                Vec::from_iter(partitions_of(&found).flat_map(|entry| entry.structs("ActiveProducers")));
+            for producer in producers {
+                if producer.int("CurrentTxnStartOffset") >= 0 {
+                    let marker = asked
+                        .clone()
+                        .with("ProducerId", producer.int("ProducerId"))
+                        .with("ProducerEpoch", producer.int("ProducerEpoch"))
+                        .with("CoordinatorEpoch", producer.int("CoordinatorEpoch").max(0))
+                        .with("TransactionResult", false);
+                    let answer = connection
+                        .call(WRITE_TXN_MARKERS, 1, &Struct::new().with("Markers", vec![marker]))
+                        .await?;
+                    check_each("WriteTxnMarkers", answer.structs("Markers").flat_map(partitions_of))?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// How far a group is, by partition.
@@ -315,6 +351,10 @@ fn description(reported: &Struct) -> PartitionDescription {
         replicas: nodes("ReplicaNodes").collect(),
         in_sync: nodes("IsrNodes").collect(),
     }
+}
+
+fn partitions_of(answer: &Struct) -> impl Iterator<Item = &Struct> {
+    answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"))
 }
 
 fn check_each<'a>(

@@ -175,7 +175,11 @@ impl ReplicaLog {
     /// Loses the batch that holds `offset`, and all later ones.
     pub(crate) fn lose_tail(&mut self, offset: i64) {
         if let Some(base) = self.batches.iter().find(|batch| batch.last >= offset).map(|batch| batch.base) {
+            let committed = self.high_watermark;
             self.truncate(base);
+            // A gap that compaction has left before that batch stays.
+            self.end = self.end.max(base);
+            self.high_watermark = committed.min(self.end);
         }
     }
 

@@ -383,6 +383,11 @@ impl Fetcher {
             response::Fetched::Diverged(end) => {
                 let from = position.offset;
                 self.move_to(index, end);
+                if end.offset == from {
+                    // A broker that repeats this answer must not keep the consumer busy.
+                    let later = Instant::now() + self.config.max_wait;
+                    self.partitions.entry(index).and_modify(|p| p.not_before = later);
+                }
                 let to = end.offset;
                 self.note(format!("partition {index}: the log was truncated; going from {from} to {to}"))
                     .await;
