@@ -164,6 +164,7 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
+    case("unclean-election-behind-a-failover", world, &[KILL, RETURN, change(Change::DeepElection)]),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),

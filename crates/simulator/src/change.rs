@@ -18,7 +18,7 @@ pub(crate) enum Change {
     Defaults(Duration),
     /// Only the standby gets a short one.
     StandbyDefault,
-    /// The copy gets the policy `compact`.
+    /// The copy gets the policy `compact` for a while.
     CompactCopy,
     /// The older half of a partition is deleted.
     DeleteRecords(At),
@@ -32,8 +32,10 @@ pub(crate) enum Change {
     ReadStandby,
     /// The logs of the cluster that is down lose their last batches.
     LoseTail,
-    /// The same on a running cluster.
+    /// The same on a running cluster. The active one loses only records of the last seconds.
     UncleanElection(At),
+    /// The active cluster keeps only the first records of `orders`.
+    DeepElection,
     /// A cluster answers each Fetch with this throttle time for a while.
     Quota(At, Duration),
 }

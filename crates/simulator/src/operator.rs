@@ -9,7 +9,7 @@ use crate::{
     stage::{PATIENCE, Stage},
     sys,
 };
-use pointsman_sandbox::client::{ClientError, batch::Record, connection::Connection};
+use pointsman_sandbox::client::{Admin, ClientError, batch::Record, connection::Connection};
 use pointsman_wire::{Struct, Value as Field};
 use serde_json::{Value, json};
 use std::{ops::Range, time::Duration};
@@ -118,6 +118,20 @@ impl Stage {
     pub(crate) fn ask(&mut self, servers: &[String], request: &Request) -> Result<(), String> {
         self.poll(|stage| {
             let mut answer = stage.machine.spawn(PROCESS, request.clone().send(servers.to_vec(), PROCESS));
+            stage.answer(&mut answer)
+        })
+    }
+
+    /// Aborts the open transactions of a topic on the standby of the first chain.
+    pub(crate) fn abort_on_standby(&mut self, topic: &str) -> Result<(), String> {
+        self.poll(|stage| {
+            let active = stage.agreed_active(0)?;
+            let (config, real) =
+                (client(stage.setup.servers(stage.setup.standby(0, active)), PROCESS), stage.real(topic));
+            let abort = async move {
+                Admin::new(config).abort_transactions(&real).await.map_err(|error| error.to_string())
+            };
+            let mut answer = stage.machine.spawn(PROCESS, abort);
             stage.answer(&mut answer)
         })
     }

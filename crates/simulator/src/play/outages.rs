@@ -167,8 +167,7 @@ impl Play {
         self.strike(step)?;
         self.stage.await_complete()?;
         self.note(Event::Return, Scope::Cluster(lost.name), since);
-        self.note_damage_of_outage(since);
-        Ok(())
+        self.meet_damage_of_outage(since)
     }
 
     /// Returns whether the day ends without a cluster. One that no standby has replaced has to come back.

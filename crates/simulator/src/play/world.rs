@@ -15,8 +15,9 @@ use pointsman_testkit::judge::{
     self, Custody,
     promises::{COPIED_WITHIN, Event, NOTICED_WITHIN, SETTINGS_WITHIN},
 };
-use std::{collections::HashSet, time::Duration};
+use std::{collections::HashSet, ops::Range, time::Duration};
 
+const POLICY: &str = "cleanup.policy";
 const RETENTION: &str = "retention.ms";
 /// The default of a standby that deletes nearly everything.
 const TINY: Duration = Duration::from_secs(2);
@@ -24,6 +25,8 @@ const TINY: Duration = Duration::from_secs(2);
 const QUOTA: Duration = Duration::from_secs(7);
 /// A deletion through Pointsman has followed by then.
 const DELETED_WITHIN: Duration = Duration::from_secs(1);
+/// How long a standby keeps a wrong setting. The verdict has to show it before that.
+const WRONG_SETTING: Duration = Duration::from_secs(17);
 /// A log loses up to so many offsets.
 const TAIL: usize = 6;
 const DIRECT_RECORDS: usize = 5;
@@ -73,10 +76,13 @@ impl Play {
     }
 
     /// Pointsman meets the changes of an outage at the return, which began at this time.
-    pub(super) fn note_damage_of_outage(&mut self, since: Duration) {
-        if let Some(event) = self.world.damage.take() {
-            self.note(event, Scope::All, since);
+    pub(super) fn meet_damage_of_outage(&mut self, since: Duration) -> Result<(), String> {
+        let Some(event) = self.world.damage.take() else { return Ok(()) };
+        if event == Event::LostTail {
+            self.abort_hanging()?;
         }
+        self.note(event, Scope::All, since);
+        Ok(())
     }
 
     /// Returns its row of the promises.
@@ -92,7 +98,7 @@ impl Play {
                 self.world.has_unequal_defaults = true;
                 (Event::StandbyDamage, self.set_default(At::Standby, TINY))
             }
-            Change::CompactCopy => (Event::StandbyDamage, self.set(At::Standby, "cleanup.policy", "compact")),
+            Change::CompactCopy => (Event::StandbyDamage, self.compact_copy()),
             Change::DeleteRecords(At::Pointsman) => (Event::Deletion, self.delete_records()),
             Change::DeleteRecords(At::Active) => (Event::Deletion, self.delete_directly(At::Active)),
             Change::DeleteRecords(At::Standby) => (Event::StandbyDamage, self.delete_directly(At::Standby)),
@@ -109,9 +115,13 @@ impl Play {
                 )
             }
             Change::ReadStandby => (Event::DirectWrite, self.read_standby()),
-            Change::LoseTail => (Event::LostTail, self.truncate(At::Standby)),
-            Change::UncleanElection(At::Standby) => (Event::StandbyDamage, self.truncate(At::Standby)),
-            Change::UncleanElection(at) => (Event::UncleanElection, self.truncate(at)),
+            Change::LoseTail => (Event::LostTail, self.truncate_standby()),
+            Change::UncleanElection(At::Standby) => (Event::StandbyDamage, self.truncate_standby()),
+            Change::UncleanElection(_) => (Event::UncleanElection, self.truncate_active()),
+            Change::DeepElection => (
+                Event::UncleanElection,
+                self.stage.active(0).map(|active| self.elect(active, &self.orders, &[2, 2])),
+            ),
             Change::Quota(at, time) => (Event::Quota, self.throttle(at, time)),
         };
         made.map(|()| event)
@@ -143,6 +153,8 @@ impl Play {
         self.set(at, RETENTION, &millis(time))?;
         if self.lost.is_some() {
             self.keep_expiry_of_uncopied()?;
+        } else if time == LONG {
+            self.custody(&self.orders, |custody| custody.note_setting(sys::now()));
         }
         self.world.has_override = true;
         self.custody(&self.orders, |custody| custody.set_retention(sys::now(), time));
@@ -168,7 +180,7 @@ impl Play {
         let standby = self.target(At::Standby)?.cluster;
         self.stage.cluster(standby).refuse_setting(Some(RETENTION));
         self.set_retention(At::Pointsman, LONG)?;
-        self.stage.machine.run_for(SETTINGS_WITHIN + NOTICED_WITHIN);
+        self.stage.machine.run_for(WRONG_SETTING);
         self.stage.cluster(standby).refuse_setting(None);
         Ok(())
     }
@@ -181,6 +193,9 @@ impl Play {
     fn set_defaults(&mut self, time: Duration) -> Result<(), String> {
         self.set_default(At::Standby, time)?;
         self.set_default(At::Active, time)?;
+        if self.world.has_unequal_defaults {
+            self.custody(&self.orders, |custody| custody.note_setting(sys::now()));
+        }
         let delay = if self.world.has_unequal_defaults { SETTINGS_WITHIN } else { Duration::ZERO };
         self.world.has_unequal_defaults = false;
         if !self.world.has_override {
@@ -249,42 +264,92 @@ impl Play {
         self.applications.read_directly(&mut self.stage.machine, &topic, (servers, &real), done);
         self.stage.machine.run_for(committed);
         self.applications.start_reader(&mut self.stage.machine, &topic, 1);
+        // It continues behind the commits of the slow consumer.
+        self.applications.day().topics[topic.index].readers[1].starts_at_end = true;
         self.stage.machine.run_for(done - committed);
         Ok(())
     }
 
-    /// The active cluster keeps its transactions, because Kafka itself breaks those that lose a record or a marker.
-    fn truncate(&mut self, at: At) -> Result<(), String> {
-        let cluster = self.target(at)?.cluster;
-        let payments = self.payments.clone().filter(|_| at == At::Standby);
-        for topic in self.followed.clone().into_iter().chain(payments) {
-            let lost = self.cut_tails(cluster, &topic);
-            let uncopied = &lost - &self.stage.held(self.stage.setup.standby(0, cluster), &topic.name);
-            self.custody(&topic, |custody| custody.release(sys::now(), uncopied));
-            if at != At::Standby {
-                self.custody(&topic, |custody| custody.note_truncation(sys::now(), lost));
-            }
+    fn compact_copy(&mut self) -> Result<(), String> {
+        self.custody(&self.orders, |custody| custody.note_setting(sys::now()));
+        self.set(At::Standby, POLICY, "compact")?;
+        self.stage.machine.run_for(WRONG_SETTING);
+        self.set(At::Standby, POLICY, "delete")
+    }
+
+    fn truncate_standby(&mut self) -> Result<(), String> {
+        let cluster = self.target(At::Standby)?.cluster;
+        for topic in self.followed.clone().into_iter().chain(self.payments.clone()) {
+            let ends = self.draw_ends(cluster, &topic);
+            self.cut(cluster, &topic, &ends);
+        }
+        if self.lost.is_none() { self.abort_hanging() } else { Ok(()) }
+    }
+
+    /// A transaction whose marker was cut off hangs, with or without Pointsman, until an operator aborts it.
+    fn abort_hanging(&mut self) -> Result<(), String> {
+        let Some(payments) = &self.payments else { return Ok(()) };
+        self.stage.machine.run_for(COPIED_WITHIN);
+        self.stage.abort_on_standby(&payments.name)
+    }
+
+    /// It spares transactions, because Kafka itself breaks those that lose a record or a marker.
+    ///
+    /// Older records are left to the case `unclean-election-behind-a-failover`.
+    fn truncate_active(&mut self) -> Result<(), String> {
+        let (cluster, topics) = (self.target(At::Active)?.cluster, self.followed.clone());
+        let before = Vec::from_iter(topics.iter().map(|topic| self.offsets(cluster, topic)));
+        self.stage.machine.run_for(COPIED_WITHIN);
+        self.burst();
+        for (topic, kept) in topics.iter().zip(before) {
+            let drawn = self.draw_ends(cluster, topic);
+            self.elect(
+                cluster,
+                topic,
+                &Vec::from_iter(drawn.into_iter().zip(kept).map(|(end, kept)| end.max(kept.end))),
+            );
         }
         Ok(())
     }
 
-    /// Returns the ids of the records that the cluster has lost.
-    fn cut_tails(&mut self, name: &str, topic: &Topic) -> HashSet<String> {
-        let (cluster, real) = (self.stage.cluster(name).clone(), self.stage.real(&topic.name));
-        let mut lost = id_list(&cluster, &real);
-        for partition in 0..i32::from(topic.partitions) {
-            let Some(offsets) = cluster.offsets(&real, partition) else { continue };
-            let end = offsets.clone().nth_back(self.stage.rng.below(TAIL)).unwrap_or(offsets.start);
-            log::note(&format!("{name} cuts {real}/{partition} with the offsets {offsets:?} at {end}"));
-            cluster.truncate(&real, partition, end);
-        }
+    fn elect(&self, active: &str, topic: &Topic, ends: &[i64]) {
+        let lost = self.cut(active, topic, ends);
+        self.custody(topic, |custody| custody.note_truncation(sys::now(), lost));
+    }
+
+    /// Those of each partition.
+    fn offsets(&self, cluster: &str, topic: &Topic) -> Vec<Range<i64>> {
+        let (cluster, real) = (self.stage.cluster(cluster), self.stage.real(&topic.name));
+        (0..i32::from(topic.partitions))
+            .map(|partition| cluster.offsets(&real, partition).unwrap_or_default())
+            .collect()
+    }
+
+    /// One of the last offsets of each partition.
+    fn draw_ends(&mut self, cluster: &str, topic: &Topic) -> Vec<i64> {
+        let all = self.offsets(cluster, topic).into_iter();
+        all.map(|mut offsets| offsets.nth_back(self.stage.rng.below(TAIL)).unwrap_or(0)).collect()
+    }
+
+    /// Returns the ids of the records that the cluster has lost. Nobody is owed those without a copy.
+    fn cut(&self, name: &str, topic: &Topic, ends: &[i64]) -> HashSet<String> {
+        let (cluster, real) = (self.stage.cluster(name), self.stage.real(&topic.name));
+        log::note(&format!(
+            "{name} cuts {real} with the offsets {:?} at {ends:?}",
+            self.offsets(name, topic)
+        ));
+        let mut lost = id_list(cluster, &real);
+        (0..).zip(ends).for_each(|(partition, end)| cluster.truncate(&real, partition, *end));
         // A cluster may also have a hidden instance of a record, which does not replace the lost one.
-        for kept in id_list(&cluster, &real) {
+        for kept in id_list(cluster, &real) {
             if let Some(at) = lost.iter().position(|id| *id == kept) {
                 lost.swap_remove(at);
             }
         }
-        lost.into_iter().collect()
+        let lost: HashSet<String> = lost.into_iter().collect();
+        let uncopied = &lost - &self.stage.held(self.stage.setup.standby(0, name), &topic.name);
+        self.custody(topic, |custody| custody.release(sys::now(), uncopied));
+        lost
     }
 
     fn throttle(&mut self, at: At, time: Duration) -> Result<(), String> {
@@ -315,6 +380,7 @@ fn time_to_notice(change: Change) -> Duration {
         | Change::DeleteCopy
         | Change::Recreate
         | Change::Write(_)
+        | Change::DeepElection
         | Change::LoseTail
         | Change::UncleanElection(_) => NOTICED_WITHIN,
     }

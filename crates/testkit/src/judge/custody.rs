@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use super::promises::{COPIED_WITHIN, NOTICED_WITHIN};
+use super::promises::{COPIED_WITHIN, NOTICED_WITHIN, SETTINGS_WITHIN};
 use super::{Evidence, Kind, Read, Reader, Verdict, Write, Writer};
 
 /// The history of a topic's records on the brokers. It is empty on a day on which nobody watches them.
@@ -13,6 +13,8 @@ use super::{Evidence, Kind, Read, Reader, Verdict, Write, Writer};
 pub struct Custody {
     /// Each retention that the owner has chosen, after the time from which it counts. In the order of time.
     retentions: Vec<(Duration, Duration)>,
+    /// When a setting has last changed on a running cluster.
+    setting_at: Option<Duration>,
     /// Since when nobody is owed a record, whatever its retention.
     released: HashMap<String, Duration>,
     /// For each DeleteRecords through Pointsman: the time of its answer, the partition, and the first offset that stays.
@@ -81,6 +83,11 @@ impl Custody {
         self.retentions.push((since, retention));
     }
 
+    /// A setting has changed. What a cluster deletes for that reason shows only when the settings are compared.
+    pub fn note_setting(&mut self, at: Duration) {
+        self.setting_at = Some(at);
+    }
+
     /// The owner has deleted these records, or a broker has lost their only copy.
     pub fn release(&mut self, at: Duration, ids: impl IntoIterator<Item = String>) {
         for id in ids {
@@ -103,12 +110,18 @@ impl Custody {
     /// Takes what all clusters of the chain hold now.
     pub fn observe(&mut self, at: Duration, holdings: Vec<Holding>) {
         let all: HashSet<String> = holdings.iter().flat_map(|holding| &holding.ids).cloned().collect();
+        let is_compared =
+            self.setting_at.is_none_or(|changed| at > changed + SETTINGS_WITHIN + NOTICED_WITHIN);
         self.vanished.retain(|id, _| !all.contains(id));
         for Holding { cluster: name, is_up, claim, ids } in holdings {
             let cluster = self.clusters.entry(name.clone()).or_default();
             self.vanished.extend(cluster.ids.difference(&all).map(|id| (id.clone(), at)));
             cluster.lacking = all.difference(&ids).map(|id| (id.clone(), cluster.lack(id, at))).collect();
-            for (id, &lack) in cluster.lacking.iter().filter(|_| claim != Claim::Nothing) {
+            for (id, &lack) in cluster
+                .lacking
+                .iter()
+                .filter(|(_, lack)| claim != Claim::Nothing && (is_compared || !lack.is_removed))
+            {
                 self.gaps.entry(id.clone()).or_default().push(Gap { at, cluster: name.clone(), claim, lack });
             }
             cluster.ids = ids;

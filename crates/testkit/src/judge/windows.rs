@@ -99,8 +99,15 @@ impl Evidence<'_> {
         all.filter(|incident| incident.time.start <= at).map(|incident| incident.time.end).max()
     }
 
-    /// Whether a group may get an offset `again`.
+    /// Whether a reader may get an offset `again`.
     pub(super) fn explains_reread(&self, reader: &Reader, earlier: &Read, again: &Read) -> bool {
+        // A truncated record can be delivered at its former offset.
+        if self
+            .truncations(&again.id, Effect::TruncatedAgain)
+            .any(|incident| incident.meets(&(earlier.at..again.at), Duration::ZERO))
+        {
+            return true;
+        }
         let Some(group) = reader.group else { return false };
         // Without a list of commits, the group has had an interval for one.
         let (committed, unsure) = match &reader.commits {

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use pointsman_sandbox::client::{ClientConfig, connection::Connection};
+use pointsman_sandbox::client::{Admin, ClientConfig, connection::Connection};
 use pointsman_wire::{Struct, Value};
 
 use crate::kafka::Cluster;
@@ -79,6 +79,18 @@ pub(super) fn cut_tail(cluster: &Cluster, topic: &str, partition: u32) -> Result
     replicas.iter().try_for_each(|log| cut_segment(log).map_err(|e| format!("{}: {e}", log.display())))
 }
 
+/// Aborts the open transactions of a topic.
+pub(super) fn abort_transactions(cluster: &Cluster, topic: &str) -> Result<(), String> {
+    let config = ClientConfig::new([cluster.address(0).to_string()]);
+    runtime()?
+        .block_on(async { Admin::new(config).abort_transactions(topic).await })
+        .map_err(|e| e.to_string())
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime, String> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string())
+}
+
 fn cut_segment(log: &Path) -> io::Result<()> {
     let files = fs::read_dir(log)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     let newest = files.iter().filter(|file| file.extension().is_some_and(|ending| ending == "log")).max();
@@ -97,10 +109,8 @@ fn deletion(topic: &str, partition: i32) -> Struct {
 }
 
 fn call(broker: SocketAddr, (key, version): (i16, i16), request: &Struct) -> Result<Struct, String> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string())?;
     let (address, config) = (broker.to_string(), ClientConfig::new([broker.to_string()]));
-    match runtime
+    match runtime()?
         .block_on(async { Connection::open(&address, &config).await?.call(key, version, request).await })
     {
         Ok(answer) if !has_error(&answer) => Ok(answer),

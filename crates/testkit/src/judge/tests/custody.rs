@@ -42,6 +42,9 @@ fn a_green_verdict_outlasts_a_record_only_by_the_time_to_notice() {
     assert_eq!(whole().held(26, "01", "1", Claim::Ready).found(), [FalseGreen]);
     assert_eq!(whole().held(26, "1", "01", Claim::Ready).found(), [FalseGreen]);
     assert_eq!(whole().held(26, "01", "1", Claim::Nothing).found(), []);
+    let changed = || whole().custody(|custody| custody.note_setting(s(20)));
+    assert_eq!(changed().held(34, "01", "1", Claim::Ready).found(), []);
+    assert_eq!(changed().held(35, "01", "1", Claim::Ready).found(), [FalseGreen]);
     let away = whole().sampled(30, ["01", "01"], Claim::Nothing, false);
     assert_eq!(away.held(31, "01", "0", Claim::Ready).found(), [FalseGreen]);
 }

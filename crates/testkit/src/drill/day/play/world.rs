@@ -57,11 +57,17 @@ impl Play<'_> {
     pub(super) fn return_cut(&mut self) -> Result<(), String> {
         let lost = self.lost.as_mut().ok_or("no cluster is lost")?;
         lost.is_cut = true;
-        let cluster = &self.stage.chains[lost.chain][lost.index];
+        let (chain, index) = (lost.chain, lost.index);
+        let cluster = &self.stage.chains[chain][index];
         for topic in [ORDERS, PAYMENTS, PRICES] {
             (0..PARTITIONS).try_for_each(|partition| direct::cut_tail(cluster, topic, partition))?;
         }
         self.apply(Event::Return)?;
+        // A transaction whose marker was cut off hangs, with or without Pointsman. The coordinator ends the others first.
+        sleep(NOTICED_WITHIN);
+        poll(self.options.patience, || {
+            direct::abort_transactions(&self.stage.chains[chain][index], PAYMENTS)
+        })?;
         self.observe_until_ready()
     }
 
