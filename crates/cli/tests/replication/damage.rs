@@ -53,7 +53,7 @@ fn a_key_that_is_deleted_during_a_long_first_copy_does_not_return() {
     world.direct[PRIMARY].write(TABLE, "deleted=1");
     // The copy cannot pass an open transaction.
     let producer = Client::new(world.clusters[PRIMARY].addresses()[0]);
-    let open = producer.begin(TABLE, "k=0");
+    let open = producer.begin(TABLE, "t=0");
     world.direct[PRIMARY].write(TABLE, &["k=1"; 11_000].join(" "));
     world = world.start();
     world.direct[SECONDARY].until_read(TABLE, "deleted=1");
@@ -66,7 +66,7 @@ fn a_key_that_is_deleted_during_a_long_first_copy_does_not_return() {
 
     world.until_ready(SECONDARY);
     world.switch(SECONDARY);
-    assert_eq!(world.client.read(TABLE), "k=1 last=2");
+    assert_eq!(world.client.read(TABLE), "t=0 k=1 last=2");
 }
 
 #[test]

@@ -214,10 +214,15 @@ fn equal_direct_records_all_come_once_also_over_a_crash() {
 
 #[test]
 fn a_direct_value_replaces_an_older_one_and_no_newer_one() {
+    write_values_on_both(|world| world.switch(SECONDARY));
+    write_values_on_both(World::fail_over);
+}
+
+fn write_values_on_both(leave: impl Fn(&World)) {
     let mut world = World::new(2).start();
     world.client.create(TABLE.0, 1, COMPACTED);
     world.write_copied(TABLE, "older=0 newer=0");
-    world.switch(SECONDARY);
+    leave(&world);
     let value = |key: &'static str, value: &'static str, quarters: i64| {
         let record = Record {
             timestamp: now_ms() + quarters * HOUR_MS / 4,
@@ -227,6 +232,8 @@ fn a_direct_value_replaces_an_older_one_and_no_newer_one() {
     };
 
     world.restart(|world| {
+        world.kill(PRIMARY);
+        world.revive(PRIMARY);
         for (cluster, key, text, time) in [
             (SECONDARY, "older", "1", 1),
             (PRIMARY, "older", "2", 2),
@@ -294,4 +301,30 @@ fn a_copy_that_was_compacted_directly_is_unprotected_and_then_begins_anew() {
     world.until_ready(SECONDARY);
     world.switch(SECONDARY);
     assert_eq!(world.client.numbered(ORDERS), "0:k=1 1:k=2 2:last=3");
+}
+
+#[test]
+fn lost_records_that_two_standbys_have_come_once() {
+    let mut world = World::copied(3, "a");
+    world.client.write(ORDERS, "lost");
+    world.direct.iter().for_each(|cluster| cluster.until_read(ORDERS, "a lost"));
+
+    world.restart(|world| world.clusters[PRIMARY].truncate(ORDERS.0, 0, 1));
+
+    [SECONDARY, TERTIARY].into_iter().for_each(|standby| world.until_ready(standby));
+    assert_eq!(world.client.read(ORDERS), "a lost");
+}
+
+#[test]
+fn direct_records_before_an_open_transaction_are_delivered_and_no_switch_goes_there() {
+    let mut world = World::copied(2, "a");
+    world.switch(SECONDARY);
+
+    world.restart(|world| {
+        world.direct[PRIMARY].write(ORDERS, "b");
+        world.direct[PRIMARY].begin(ORDERS, "open");
+    });
+
+    world.client.until_read(ORDERS, "a b");
+    assert!(world.command("switch --to primary").is_err());
 }

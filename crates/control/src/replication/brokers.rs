@@ -20,6 +20,7 @@ pub(super) const ACKS_MS: i32 = 10_000;
 
 /// A broker answers a Fetch without any partition only for this reason (KIP-219). It then delays the next request of that connection.
 pub(super) const THROTTLED: &str = "the fetch quota of Pointsman's user is used up";
+const THROTTLED_ATTEMPTS: usize = 20;
 
 pub(super) struct Brokers {
     pub(super) side: Side,
@@ -179,6 +180,22 @@ impl Brokers {
     /// Closes all connections. A request in flight must not reach its broker later, when clients may be writing there.
     pub(super) fn close(&mut self) {
         std::mem::take(&mut self.connections).values().for_each(Connection::abandon);
+    }
+
+    /// For a long read, which a used-up quota must only delay.
+    pub(super) async fn read_on(
+        &mut self,
+        log: &Log,
+        offset: i64,
+        only_committed: bool,
+    ) -> Result<Fetched, Fault> {
+        for _ in 0..THROTTLED_ATTEMPTS {
+            match self.read(log, offset, usize::MAX, only_committed).await {
+                Err(fault) if fault == self.side.transient(THROTTLED) => {}
+                outcome => return outcome,
+            }
+        }
+        Err(self.side.transient(THROTTLED))
     }
 
     /// Reads one partition without waiting. It returns at least one batch, if there is any.

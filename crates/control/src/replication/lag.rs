@@ -28,8 +28,7 @@ const MARKS: usize = 32;
 /// Where the copy of a partition stands.
 struct Standing {
     evidence: Evidence,
-    /// Whether a switch would serve the copy. Otherwise the records stay on their cluster.
-    is_whole: bool,
+
     /// The numbers at which the copy and the log end.
     copied: i64,
     end: i64,
@@ -106,6 +105,9 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
         timeout(ENDS_WAIT.max(patience / 2), copy_settings(&link))
     );
     copied.map_err(|_| why)?;
+    if let Ok(Some(why)) = settings {
+        return Err(why);
+    }
     if settings.is_err() {
         tracing::warn!(
             cluster = &*link.target.cluster.name,
@@ -118,13 +120,16 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     Ok(())
 }
 
-/// After the switch, a change that has not followed yet would count only if it keeps more.
-async fn copy_settings(link: &Arc<Link>) {
+/// After the switch, a change that has not followed yet would count only if it keeps more. Returns why the standby would delete too much.
+async fn copy_settings(link: &Arc<Link>) -> Option<String> {
     let (view, all) =
         (link.view(), Vec::from_iter(link.source.cluster.topology.load().topics.keys().cloned()));
     let copied = all.iter().filter(|topic| view.has_settings_copied(topic));
     let copied = Vec::from_iter(copied.map(|topic| (topic.clone(), Reach::of(link, topic))));
-    drop(Box::pin(Topics::new(link).configure(copied)).await);
+    Box::pin(Topics::new(link).configure(copied)).await.into_iter().find_map(|(topic, settings)| {
+        let name = settings.ok()?.unapplied.filter(|_| link.whole_place(&(topic.clone(), 0)).is_some())?;
+        Some(format!("{name} of topic {topic} keeps less on the standby"))
+    })
 }
 
 /// The first partition that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.
@@ -143,7 +148,7 @@ fn first_behind(link: &Link) -> Option<String> {
         );
         let is_checked = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
-        if (standing.is_left_out() && link.target.leader(&log).is_ok())
+        if standing.is_left_out(link, &log)
             || (standing.evidence.flaw().is_none_or(Flaw::is_delay) && standing.missing == 0 && is_checked)
         {
             continue;
@@ -178,7 +183,7 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             let mut own = before.remove(key).unwrap_or_default();
             partition.memory.lag = own.lag(&standing, now);
             standing.evidence.lag = partition.memory.lag;
-            is_ready &= standing.is_left_out() || standing.evidence.flaw().is_none();
+            is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();
             standing.add_to(&mut topic, || {
                 common.reason(partition).map(|why| format!("partition {index}: {why}"))
             });
@@ -238,10 +243,10 @@ impl Standing {
         });
         let start = link.starts(key, start.unwrap_or(0));
         let (first, end) = (log.rest_from(0, start).first, log.open().number(end.unwrap_or(0)));
-        let (copied, is_whole) = (copied.unwrap_or(0).max(first), places.is_some_and(|of| of.is_whole));
+        let copied = copied.unwrap_or(0).max(first);
         let copied = if Rule::Progress.holds() { copied } else { end };
         let [records, missing] = [first, copied].map(|from| log.records(from..end, start));
-        Self { evidence, is_whole, copied, end, records, missing }
+        Self { evidence, copied, end, records, missing }
     }
 
     fn add_to(&self, topic: &mut TopicCopy, reason: impl FnOnce() -> Option<String>) {
@@ -257,9 +262,11 @@ impl Standing {
         topic.lag_records += self.missing.unsigned_abs();
     }
 
-    /// Whether no switch waits for it: it has no copy, and will get none without an operator.
-    fn is_left_out(&self) -> bool {
-        self.evidence.needs_operator && !self.is_whole
+    /// Whether no switch waits for it: it has no copy, and will get none without an operator. Its records stay on their cluster.
+    fn is_left_out(&self, link: &Link, key: &Log) -> bool {
+        self.evidence.needs_operator
+            && matches!(self.evidence.stage, Stage::Absent | Stage::FirstCopy)
+            && link.target.leader(key).is_ok()
     }
 }
 

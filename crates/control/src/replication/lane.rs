@@ -365,7 +365,7 @@ impl Lane {
                 && link.partitions().get(log).is_some_and(|known| {
                     link.owns(&view, log, known)
                         && !known.memory.has_lagged(of.longest_lag, link.now())
-                        && (known.alarm.is_none() || link.now() < of.checked.at + RETRY_STOPPED)
+                        && (known.alarm.is_none() || link.now() < of.checked.at + RETRY_STOPPED / 2)
                 })
                 && of.checked.holds(link, log, &spans)
                 && (holder.id == link.source.id

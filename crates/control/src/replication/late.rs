@@ -77,12 +77,12 @@ impl Deliverer {
         let Order { place, tail, is_table, .. } = order;
         let mut records: Box<dyn Owed> = match tail {
             Some(tail) => Box::new(ForeignRecords::new(place, tail, is_table)),
-            None => Box::new(LateRecords::new(place, is_table)),
+            None => Box::new(LateRecords::new(place, is_table).left_at(order.left_ms)),
         };
         while let Some(offset) = records.wanted() {
             let holder =
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
-            let fetched = holder.read(log, offset, usize::MAX, true).await?;
+            let fetched = holder.read_on(log, offset, true).await?;
             fetched.batches()?.iter().try_for_each(|batch| records.add(batch))?;
             if records.wanted() == Some(offset) {
                 return Err(self.link.target.transient("a transaction is still open"));
@@ -110,7 +110,7 @@ impl Deliverer {
                 break;
             }
             let is_decided = rest.real < stable;
-            let fetched = self.active.read(&delivery.log, rest.real, usize::MAX, is_decided).await?;
+            let fetched = self.active.read_on(&delivery.log, rest.real, is_decided).await?;
             let batches = fetched.batches()?;
             for batch in batches.iter().filter(|batch| batch.header.base_offset < rest.end) {
                 if is_decided || !batch.header.is_transactional() {
@@ -133,7 +133,7 @@ impl Deliverer {
     async fn compare_on_standby(&self, delivery: &mut Delivery, span: Span) -> Result<i64, Fault> {
         let (mut holder, mut offset) = (Brokers::new(&self.link.side(span.cluster)?), span.real);
         while offset < span.end {
-            let fetched = holder.read(&delivery.log, offset, usize::MAX, true).await?;
+            let fetched = holder.read_on(&delivery.log, offset, true).await?;
             let batches = fetched.batches()?;
             offset = batches.last().ok_or_else(|| holder.side.transient("its records cannot be read"))?.end();
             batches

@@ -475,7 +475,12 @@ impl Link {
                     [&self.source, &self.target]
                         .iter()
                         .for_each(|side| (side.look_up)(std::slice::from_ref(topic)));
-                    LONGEST_RETRY.min(RETRY * (1 << of.failures.min(8)))
+                    let pause = LONGEST_RETRY.min(RETRY * (1 << of.failures.min(8)));
+                    if pause == LONGEST_RETRY && !self.around.view.borrow().share.leads {
+                        // The leader must not take this copy for checked.
+                        self.tell_fleet(log, None);
+                    }
+                    pause
                 }
                 Err(fault @ Fault::Lasting(why)) => {
                     if of.fault.as_ref() != Some(fault) {

@@ -50,6 +50,8 @@ pub(super) struct Order {
     pub(super) place: Span,
     pub(super) tail: Option<ForeignTail>,
     pub(super) is_table: bool,
+    /// When clients left the standby.
+    pub(super) left_ms: Option<i64>,
     /// The largest batch that the topic takes.
     pub(super) batch_bytes: usize,
     /// Where the log ends, if the standby has nothing behind the place.

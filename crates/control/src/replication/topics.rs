@@ -169,7 +169,7 @@ impl Topics {
                 let decision = self.decide(topic, before.as_ref(), &active, standby.clone()).await?;
                 let is_due = self.prepare(topic, before, &decision, pass).await?;
                 let Some(standby) = standby else { return Ok(Settings::new(&active, &decision, None)) };
-                let mut written = decision.standby.clone();
+                let mut written = if is_due { decision.standby.clone() } else { Verdicts::default() };
                 let outcome = if is_due {
                     self.write(topic, &decision.restraints(&standby), &mut written).await
                 } else {

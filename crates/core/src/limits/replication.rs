@@ -26,8 +26,10 @@ pub const COPY_READY_LAG: Duration = Duration::from_secs(2);
 pub const COPY_READY_COMMITS: Duration = Duration::from_secs(15);
 /// A shorter lag never costs a table its copy, however soon its tombstones expire.
 pub const COPY_REBUILT_AFTER: Duration = Duration::from_secs(60);
-/// Batches that a check passes in search of a record. Three copiers can have 15 in flight.
+/// Batches that a check passes in search of a record. Each takes a Fetch on both clusters.
 pub const COPY_PROBES: usize = 16;
+/// Misplaced batches that are hidden at once: what a lane can write in the second until it learns of a new place.
+pub const COPY_MISPLACED: usize = 2_000;
 /// Time between two deliveries for a producer that writes to a standby. Each costs the active cluster a producer id.
 pub const COPY_QUIET: Duration = Duration::from_secs(1);
 /// The longest pause of such a producer that a copy waits for. So it causes at most 144 places a day.

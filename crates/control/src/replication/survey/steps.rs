@@ -15,6 +15,9 @@ use pointsman_core::{
     },
 };
 
+/// Attempts after which an open transaction needs an operator: 90 s, which outlasts the default `transaction.timeout.ms`.
+const OPEN_ATTEMPTS: u32 = 50;
+
 impl Survey {
     /// Hands a partition to the task that goes on with it, or returns the change that has to be stored first.
     pub(super) async fn carry_out(&mut self, subject: &Subject, step: Step) -> Result<Option<Change>, Fault> {
@@ -52,7 +55,14 @@ impl Survey {
                 let batch_bytes = self.configure(&key.0, self.begun).await?.batch_bytes;
                 let is_last = (place.cluster, place.end) == (facts.standby, facts.target.end);
                 let log_end = is_last.then(|| facts.log.open().number(facts.source.end));
-                let order = Some(Box::new(Order { place, tail, is_table, batch_bytes, log_end }));
+                let order = Some(Box::new(Order {
+                    place,
+                    tail,
+                    is_table,
+                    left_ms: facts.left_ms,
+                    batch_bytes,
+                    log_end,
+                }));
                 link.edit(key, |partition| (partition.owner, partition.order) = (Owner::Late, order));
                 link.late.notify_one();
             }
@@ -95,10 +105,17 @@ impl Survey {
 
 /// An alarm stands while the work goes on, and ends only with a step that no longer finds its cause.
 fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
-    let (cluster, before) =
-        (&*link.target.cluster.name, link.partitions().get(key).and_then(|known| known.alarm.clone()));
+    let Some((before, failures)) =
+        link.partitions().get(key).map(|known| (known.alarm.clone(), known.failures))
+    else {
+        return;
+    };
+    let cluster = &*link.target.cluster.name;
     let alarm = match step {
         Step::Halt(halt @ Halt::DirectWriter) => Some(halt.to_string()),
+        Step::Halt(halt @ (Halt::OpenTransaction(_) | Halt::Undecided)) if failures > OPEN_ATTEMPTS => {
+            Some(halt.to_string())
+        }
         Step::Copy { lacks: Some(numbers), .. } => Some(format!(
             "{cluster} has deleted records before offset {} that have not expired: delete the topic there to copy it again, or give \
              them up with DeleteRecords",

@@ -2,7 +2,6 @@
 
 use super::{compare::Outcome, partitions::Comparer};
 use crate::replication::link::{Link, Owner};
-use pointsman_core::observe::replication::FindingKind;
 use std::sync::Arc;
 
 pub(in crate::replication) async fn run(link: Arc<Link>) {
@@ -17,8 +16,7 @@ pub(in crate::replication) async fn run(link: Arc<Link>) {
         let mut comparer = Comparer::new(&link);
         for key in due {
             let outcome = comparer.audit(&key).await.map(|outcome| {
-                let is_sound =
-                    !matches!(outcome, Outcome::Different(_, FindingKind::Extra | FindingKind::Missing, _));
+                let is_sound = matches!(outcome, Outcome::Equal(_));
                 link.edit(&key, |partition| partition.memory.note_audit(is_sound, link.now()));
             });
             link.take_over(&key);

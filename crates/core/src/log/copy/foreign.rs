@@ -4,7 +4,7 @@
 
 use super::{
     fetched::{BadBatch, FetchedBatch},
-    late::{Late, LateRecords, Owed, Writer, batches},
+    late::{Late, LateRecords, Owed, SKEW_MS, Writer, batches},
     run::{self, Run},
 };
 use crate::log::{Rule, Span};
@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How long before a switch a batch in flight may have been made: more than the default `delivery.timeout.ms` of Java and librdkafka.
 const IN_FLIGHT_MS: i64 = 600_000;
-/// How far the clock of a transactional producer may be ahead.
-const SKEW_MS: i64 = 10_000;
+/// Producers resend their batches among so many first records after a failover.
+const RESENT_WITHIN: usize = 100_000;
 
 /// What is known of such a tail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +62,8 @@ pub struct ForeignRecords {
     /// The records before this number were delivered.
     delivered: i64,
     has_older_match: bool,
+    /// The number of records in the log that were compared.
+    searched: usize,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -89,6 +91,7 @@ impl ForeignRecords {
             keys,
             delivered: place.first,
             has_older_match: false,
+            searched: 0,
         }
     }
 
@@ -106,19 +109,21 @@ impl ForeignRecords {
         self.lacking().filter(|(_, note)| !self.is_void(note)).map(|(late, _)| late).collect()
     }
 
-    /// Takes a record of the log. Two producers can write equal records, so a client's counts only for one that it may have resent.
-    fn cover(&mut self, record: &Record<'_>, number: i64, is_of_copier: bool) {
+    /// Takes a record of the log, and the producer of its batch.
+    fn cover(&mut self, record: &Record<'_>, number: i64, producer: i64) {
         let (records, notes, is_behind) = (&self.read.records, &self.notes, number >= self.tail.shared);
-        let may_be_any = is_of_copier || self.tail.discards == Discards::Everything;
-        let equal = self.unseen.get_mut(&(record.timestamp, crc32c(record.content))).and_then(|all| {
-            all.pop_front_if(|at| {
-                records[*at].is(record) && (may_be_any || notes[*at].is_old) && Rule::Stray.holds()
-            })
+        // Another standby may have delivered the same copies, but not the same direct writes.
+        let concerns = |at: usize| !run::is_foreign(producer) || Run::is_of_copier(notes[at].producer);
+        // Two producers can write equal records, so a client's counts only for one that it may have resent.
+        let may_be_any = Run::is_of_copier(producer) || self.tail.discards == Discards::Everything;
+        let is_equal = |at: usize| records[at].is(record) && concerns(at) && (may_be_any || notes[at].is_old);
+        let equal = self.unseen.get_mut(&(record.timestamp, crc32c(record.content)));
+        let equal = equal.and_then(|all| all.pop_front_if(|at| is_equal(*at) && Rule::Stray.holds()));
+        let replaced = record.key().and_then(|key| self.keys.get(key).copied()).filter(|at| {
+            let is_later = notes[*at].is_old && is_behind && !run::is_foreign(producer);
+            concerns(*at) && (is_later || record.timestamp > records[*at].timestamp)
         });
-        let replaced = record
-            .key()
-            .and_then(|key| self.keys.get(key).copied())
-            .filter(|at| record.timestamp > records[*at].timestamp || (notes[*at].is_old && is_behind));
+        self.searched += 1;
         for at in equal.into_iter().chain(replaced) {
             self.notes[at].is_covered = true;
             self.has_older_match |= !is_behind;
@@ -181,18 +186,21 @@ impl Owed for ForeignRecords {
         } else if !batch.is_committed {
             return Ok(());
         }
-        let is_of_copier = Run::is_of_copier(batch.header.producer_id);
+
         batch.each(|record| {
             if (span.real..span.end).contains(&record.offset) {
-                self.cover(record, span.number(record.offset), is_of_copier);
+                self.cover(record, span.number(record.offset), batch.header.producer_id);
             }
             Ok(())
         })
     }
 
     fn is_settled(&self) -> bool {
-        // After a crash the search also has to find again whether a hidden key has no newer record.
-        self.notes.iter().all(|note| note.is_covered) || (!self.is_table && self.lacking().next().is_none())
+        // Void records are only searched for the report. In a table, a delivered record can follow one without a newer value.
+        let may_be_void = self.tail.discards == Discards::Everything;
+        self.notes.iter().all(|note| note.is_covered)
+            || (!self.is_table && self.lacking().next().is_none())
+            || (may_be_void && self.searched > RESENT_WITHIN && self.count() == 0)
     }
 
     fn has_key(&self, key: &[u8]) -> bool {

@@ -18,6 +18,9 @@ use pointsman_wire::codec::Codec;
 use pointsman_wire::record::Record;
 use std::collections::BTreeMap;
 
+/// How far the clock of a producer may be ahead.
+pub(super) const SKEW_MS: i64 = 5_000;
+
 /// Who has written records of a standby's tail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
@@ -101,6 +104,8 @@ pub struct LateRecords {
     keys: Option<BTreeMap<Box<[u8]>, i64>>,
     /// The records before this number were delivered.
     delivered: i64,
+    /// A record with a later timestamp was written directly, so it can be newer than one in the log.
+    direct_ms: i64,
 }
 
 #[derive(Debug)]
@@ -127,7 +132,14 @@ impl LateRecords {
             bytes: 0,
             keys: is_table.then(BTreeMap::new),
             delivered: place.first,
+            direct_ms: i64::MAX,
         }
+    }
+
+    /// Clients have left its cluster at this Unix time.
+    #[must_use]
+    pub fn left_at(self, ms: Option<i64>) -> Self {
+        Self { direct_ms: ms.unwrap_or(i64::MAX).saturating_add(SKEW_MS), ..self }
     }
 
     /// Late records are delivered in order, so only the first one that is due can be this one.
@@ -150,7 +162,9 @@ impl LateRecords {
                 .find(|late| late.is(record))
                 .map(|late| late.number + 1)
         });
-        if former.is_none_or(|end| end > number) && Rule::Newest.holds() {
+        let own = self.records.get(self.records.partition_point(|late| late.number < number));
+        let is_newer = own.is_some_and(|own| own.timestamp > self.direct_ms.max(record.timestamp));
+        if former.is_none_or(|end| end > number) && !is_newer && Rule::Newest.holds() {
             keys.remove(key);
         }
     }

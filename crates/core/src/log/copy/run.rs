@@ -106,10 +106,13 @@ pub(super) fn foreign(batch: Vec<u8>, tag: u32, count: i64) -> Bytes {
     addressed(batch, foreign_producer(tag) | (count & COUNT), (0, 0))
 }
 
-/// The `count` of a [`foreign`] batch. It is 0 if that is of another tail.
+/// The `count` of a [`foreign`] batch with this tag.
 pub(super) fn foreign_count(header: &BatchHeader, tag: u32) -> Option<i64> {
-    let id = header.producer_id;
-    (id & !VALUE == FOREIGN).then(|| if id & !COUNT == foreign_producer(tag) { id & COUNT } else { 0 })
+    (header.producer_id & !COUNT == foreign_producer(tag)).then_some(header.producer_id & COUNT)
+}
+
+pub(super) fn is_foreign(producer: i64) -> bool {
+    producer & !VALUE == FOREIGN
 }
 
 fn foreign_producer(tag: u32) -> i64 {

@@ -8,7 +8,7 @@ use super::{
     step::{Cause, Halt, Step},
 };
 use crate::{
-    limits::{COPY_PROBES, COPY_SHORT_HISTORY},
+    limits::{COPY_MISPLACED, COPY_PROBES, COPY_SHORT_HISTORY},
     log::{Places, Rule, Span},
 };
 
@@ -49,6 +49,7 @@ impl Facts {
             return Ok(None);
         }
         let is_intruded = comparison.compare(first)? == Match::Intruded;
+        let first = if is_intruded { first } else { comparison.start_of_abort(first)? };
         if let Some(step) = comparison.hide_if_worthless(first)? {
             return Ok(Some(step));
         }
@@ -57,7 +58,8 @@ impl Facts {
         Ok(Some(match is_intruded {
             true if self.left_ms.is_none() => self.give_up(Halt::Stranger),
             false if !is_related && !is_young => self.give_up(Halt::Unrelated),
-            _ => self.set_aside(places, places.end(first), first),
+            // These records were acknowledged.
+            _ => self.set_aside(&Places { is_void: false, ..places.clone() }, places.end(first), first),
         }))
     }
 
@@ -104,7 +106,7 @@ impl Comparison<'_> {
         let mut all =
             Vec::from_iter(originals.map(|first| places.offset(facts.log.written(facts.active, *first))));
         all.extend(&facts.probe(Role::Standby, copy)?.aborted);
-        all.retain(|first| self.shown.iter().any(|span| (span.real..span.end).contains(first)));
+        all.retain(|first| self.shows(*first));
         all.sort_unstable();
         for first in all {
             if self.compare(first)?.is_wrong() {
@@ -112,6 +114,21 @@ impl Comparison<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Where an aborted transaction at this offset may begin. Compaction can keep its earlier records from being compared.
+    fn start_of_abort(&self, offset: i64) -> Asked<i64> {
+        let probe = self.facts.probe(Role::Standby, offset)?;
+        let starts = probe
+            .aborted
+            .iter()
+            .copied()
+            .filter(|first| probe.content == Content::Skipped && self.shows(*first));
+        Ok(starts.fold(offset, i64::min))
+    }
+
+    fn shows(&self, offset: i64) -> bool {
+        self.shown.iter().any(|span| (span.real..span.end).contains(&offset))
     }
 
     fn compare(&self, mut offset: i64) -> Asked<Match> {
@@ -136,14 +153,14 @@ impl Comparison<'_> {
                     return Ok(if is_same { Match::Same(offset, at) } else { Match::Differs });
                 }
                 (_, Content::Undecided) => return Ok(Match::Undecided),
-                (Content::Unknown, _) | (_, Content::Unknown) | (Content::Record(..), Content::Filler) => {
-                    break;
-                }
+                (Content::Unknown, _) | (_, Content::Unknown) => {}
+                (Content::Record(..), Content::Filler) if facts.is_table => {}
                 (Content::Record(..) | Content::Undecided, _) | (_, Content::Record(..)) => {
                     return Ok(Match::Differs);
                 }
-                _ => offset = copy.from.max(offset - (at - original.from)) - 1,
+                _ => {}
             }
+            offset = copy.from.max(offset - (at - original.from)) - 1;
         }
         Ok(Match::Unknown)
     }
@@ -157,7 +174,7 @@ impl Comparison<'_> {
     /// Goes on behind a tail of misplaced copies, markers and aborted records; `None`: it may have a record that somebody is owed.
     fn hide_if_worthless(&self, first: i64) -> Asked<Option<Step>> {
         let (Self { facts, places, .. }, mut next, mut valid) = (self, first, first);
-        for _ in 0..COPY_PROBES {
+        for _ in 0..COPY_MISPLACED {
             let probe = facts.probe(Role::Standby, next)?;
             match probe.origin(self.shift_of_copies(next)) {
                 // Compaction may prefer the hidden batch, so its records are copied again.

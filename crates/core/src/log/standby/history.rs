@@ -42,7 +42,9 @@ impl Facts {
         if !is_owed(self.policy()?) || !is_owed(self.current_policy()?) {
             return Ok(History::Whole);
         }
-        let is_worth = held <= COPY_SHORT_HISTORY.max(lacked.saturating_mul(4));
+        // A raised retention can make a whole segment count as missing. That must not cost a copy which protects its topic now.
+        let is_worth = held
+            <= COPY_SHORT_HISTORY.max(lacked.saturating_mul(if places.diverged.is_some() { 4 } else { 1 }));
         Ok(if is_worth && self.policy()?.unapplied.is_none() {
             History::Lost
         } else {

@@ -18,15 +18,12 @@ use pointsman_wire::crc::crc32c;
 impl Facts {
     /// `from`: the number at which the tail begins.
     pub(super) fn rejoin(&self, places: &Places, from: i64) -> Asked<Step> {
-        let end = places.end(self.target.end);
-        if !self.target.is_empty() {
-            // Its marker would land amid the copy, and may undo records that the log has.
-            let last = self.probe(Role::Standby, self.target.end - 1)?;
-            if last.content == Content::Undecided {
-                return Ok(Step::Halt(Halt::OpenTransaction(last.stable)));
-            }
-        }
-        if let Some(step) = self.repair(places, from.min(end))? {
+        let open = self.open_transaction()?;
+        let end = places.end(open.unwrap_or(self.target.end));
+        if let Some(offset) = open.filter(|_| end < from) {
+            // An abort would undo records that the log has.
+            return Ok(Step::Halt(Halt::OpenTransaction(offset)));
+        } else if let Some(step) = self.repair(places, from.min(end))? {
             return Ok(step);
         }
         let due = from.max(self.memory.delivered.end);
@@ -40,6 +37,8 @@ impl Facts {
             [limit.unwrap_or(end).min(end), end].map(|limit| places.within(kept..limit).first().copied());
         match next[0].or(next[1]) {
             Some(place) => self.deliver(places, from, place),
+            // Its marker would land amid the copy.
+            None if let Some(offset) = open => Ok(Step::Halt(Halt::OpenTransaction(offset))),
             None if places.foreign_tail().is_some() && self.now < self.memory.quiet_at() => {
                 Ok(Step::Halt(Halt::DirectWriter))
             }
@@ -48,6 +47,15 @@ impl Facts {
                 self.hide(places, from.min(end), has_expired.then_some(Cause::Undelivered))
             }
         }
+    }
+
+    /// The standby's last stable offset, if that lies before its end.
+    fn open_transaction(&self) -> Asked<Option<i64>> {
+        if self.target.is_empty() {
+            return Ok(None);
+        }
+        let last = self.probe(Role::Standby, self.target.end - 1)?;
+        Ok((last.content == Content::Undecided).then_some(last.stable))
     }
 
     /// The active cluster took over before it had delivered its own late records. In a table they lie behind the running readers.
