@@ -83,6 +83,44 @@ fn rare_coincidences_have_no_violation() {
 }
 
 #[test]
+fn some_changes_on_the_clusters_have_no_violation() {
+    for case in
+        ["retention-raised-in-an-outage", "lost-tail", "direct-writer", "unclean-election", "fetch-quota"]
+    {
+        simulate(&format!("--case {case} --seeds 0..2"));
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn no_change_on_the_clusters_has_a_violation() {
+    for case in [
+        "records-expire",
+        "retention-is-raised",
+        "retention-raised-in-an-outage",
+        "retention-is-refused",
+        "standby-gets-a-short-retention",
+        "defaults-are-raised",
+        "standby-gets-a-short-default",
+        "copy-is-compacted",
+        "records-are-deleted",
+        "records-are-deleted-directly",
+        "copied-records-are-deleted",
+        "copy-is-deleted",
+        "topic-is-created-again-without-ids",
+        "direct-writer",
+        "lost-tail",
+        "standby-loses-its-tail",
+        "unclean-election",
+        "unclean-election-on-a-standby",
+        "fetch-quota",
+    ] {
+        simulate(&format!("--case {case} --seeds 0..4"));
+    }
+    simulate("--seeds 5000000..5000008");
+}
+
+#[test]
 fn planted_faults_are_found() {
     for (case, violation) in [
         ("duplicate", DUPLICATE),
@@ -106,6 +144,7 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
+        ("unclean-election-behind-a-failover", LOST),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("commit-resent-after-a-switch", ERROR),
         ("switch-points-fail-over-and-back", REREAD),
