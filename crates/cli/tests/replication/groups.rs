@@ -174,6 +174,37 @@ fn a_topic_that_vanishes_on_the_active_cluster_keeps_its_copied_commits() {
 }
 
 #[test]
+fn an_active_cluster_that_loses_records_and_offsets_empties_no_copy() {
+    let world = World::of_kind(KINDS[0]);
+    world.client.create(TABLE.0, 1, &[]);
+    world.write_copied(TABLE, "a b");
+    world.commit_groups();
+
+    world.clusters[PRIMARY].truncate(ORDERS.0, ORDERS.1, 0);
+    world.direct[PRIMARY].delete_group("kept");
+
+    world.direct[PRIMARY].commit("kept", TABLE, 2);
+    until_eq(|| world.direct[SECONDARY].committed("kept", TABLE), &2);
+    assert_eq!(world.direct[SECONDARY].committed("kept", ORDERS), 3);
+}
+
+#[test]
+fn a_former_primary_undoes_no_direct_reset_that_pointsman_has_not_seen() {
+    let mut world = World::of_kind(KINDS[0]);
+    world.commit_groups();
+    world.fail_over();
+    world.client.write(ORDERS, "e");
+
+    world.restart(|world| {
+        world.direct[SECONDARY].commit("reset", ORDERS, 1);
+        world.revive(PRIMARY);
+    });
+
+    until_eq(|| world.direct[PRIMARY].committed("reset", ORDERS), &1);
+    assert_eq!(world.client.committed("reset", ORDERS), 1);
+}
+
+#[test]
 fn an_uncopied_direct_commit_outlasts_a_switch_and_a_new_copy() {
     for kind in KINDS {
         let world = World::of_kind(kind);

@@ -169,8 +169,12 @@ impl Follower {
     async fn turn(&mut self, group: Box<str>, news: &mut CommitNews) {
         let Self { link, source, target, groups, .. } = self;
         let (plan, known) = (Plan::new(link, &group), groups.entry(group.clone()).or_default());
-        let fault =
-            Box::pin(Turn { plan, known, source, target, corrected: &mut news.corrected }.run()).await.err();
+        let fault = Box::pin(
+            Turn { plan, known, source, target, corrected: &mut news.corrected, postponed: BTreeMap::new() }
+                .run(),
+        )
+        .await
+        .err();
         let cluster = &*link.target.cluster.name;
         match &fault {
             Some(Fault::Lasting(why)) if fault != known.fault => {

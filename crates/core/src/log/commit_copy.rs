@@ -63,7 +63,11 @@ impl CommitCopy<'_> {
     pub fn is_void(&self, active: Option<&Entry>, found: &Entry) -> bool {
         let is_known = self.is_settled && !found.is_original();
         let Some(active) = active else { return is_known };
-        let Some(stamp) = active.stamp else { return !found.is_original() };
+        let Some(stamp) = active.stamp else {
+            // A direct commit has no age. The lower position skips nothing.
+            let direct = self.log.read_at_least(self.log.open().cluster, active.offset);
+            return found.stamp.is_none_or(|stamp| !stamp.home || stamp.at.number >= direct);
+        };
         // The generation falls when a cluster is left out, so an older entry can have a higher one.
         let is_last = stamp.home && (is_known || stamp.generation >= self.term);
         is_last && found.moves() == active.moves() && found.age() > active.age()

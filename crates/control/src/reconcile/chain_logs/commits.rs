@@ -22,7 +22,14 @@ impl ChainLogs {
         if new.is_empty() {
             return false;
         }
-        let refused = Arc::make_mut(&mut self.topics).add_corrections(new);
+        let topics = Arc::make_mut(&mut self.topics);
+        // No copier would ever end those of a cluster that has left the chain.
+        for (_, removed) in self.ids.iter().filter(|(name, _)| !self.chain.contains(name)) {
+            for group in Vec::from_iter(topics.uncorrected(*removed).cloned()) {
+                topics.end_correction(&group, *removed, &topics.corrections(&group)[removed]);
+            }
+        }
+        let refused = topics.add_corrections(new);
         if let Some(group) = refused.first() {
             tracing::warn!(
                 ?group,

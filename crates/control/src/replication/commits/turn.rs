@@ -10,10 +10,15 @@ use crate::{
 };
 use pointsman_core::{
     Now,
+    access::reserved::COPY_GROUP,
     log::{ClusterId, CommitStep, Missed, Rule},
     support::error::UNKNOWN_MEMBER_ID,
 };
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 /// For so long members on the standby may block the commits of their group. A placeholder has its name or has expired by then.
 const BLOCKED: Duration = Duration::from_secs(10);
@@ -30,6 +35,8 @@ pub(super) struct Group {
     outdated: BTreeSet<Log>,
     /// The topics that it keeps from being settled; `None`: its commits on the standby were not read.
     pub(super) unsettled: Option<BTreeSet<Arc<str>>>,
+    /// Its offsets without a stamp on the standby, as first seen. One that has changed since belongs to a consumer that reads there.
+    unstamped: BTreeMap<Log, i64>,
     pub(super) members: Blockers,
     /// Why its last turn has failed.
     pub(super) fault: Option<Fault>,
@@ -52,6 +59,8 @@ pub(super) struct Turn<'a> {
     pub(super) target: &'a mut Coordinators,
     /// Gets the corrections that were carried out.
     pub(super) corrected: &'a mut Vec<(Arc<str>, ClusterId, Missed)>,
+    /// The vanished commits of partitions without a leader, with their numbers.
+    pub(super) postponed: BTreeMap<Log, i64>,
 }
 
 #[derive(Default)]
@@ -66,7 +75,16 @@ struct Writes {
 impl Group {
     /// Whether a further turn would find nothing to do for a group that no cluster lists.
     pub(super) fn is_empty(&self) -> bool {
-        self.positions.is_empty() && self.outdated.is_empty()
+        self.positions.is_empty()
+    }
+
+    fn reads_standby(&mut self, found: &Commits) -> bool {
+        let is_unstamped = |commit| read(commit).is_some_and(|entry| entry.stamp.is_none());
+        let all = found.iter().filter(|(_, commit)| is_unstamped(*commit));
+        self.unstamped = all
+            .map(|(log, commit)| (log.clone(), *self.unstamped.get(log).unwrap_or(&commit.offset)))
+            .collect();
+        self.unstamped.iter().any(|(log, first)| found[log].offset != *first)
     }
 
     fn position(&self, log: &Log) -> Option<i64> {
@@ -85,7 +103,7 @@ impl Turn<'_> {
             false => Err(link.target.transient("it is down")),
         };
         let present = self.source.committed(group).await?;
-        let missed = self.observe(&present).await?;
+        let missed = self.observe(&present).await;
         self.correct_source(&present).await;
         let outcome = match found {
             Ok(found) => self.follow(&present, &found).await,
@@ -97,15 +115,21 @@ impl Turn<'_> {
         let position =
             |log: &Log| Some((log.clone(), self.plan.position(log, link.source.id, present.get(log))?));
         self.known.positions = present.keys().filter_map(position).collect();
-        outcome
+        if self.postponed.is_empty() {
+            return outcome;
+        }
+        (link.source.look_up)(&[]);
+        self.known.positions.extend(self.postponed);
+        self.known.positions.sort();
+        outcome.and(Err(link.source.transient("a partition with a deleted commit has no leader")))
     }
 
     /// The deletions and resets on the active cluster since the last turn. No session has seen direct ones, or an expiry.
-    async fn observe(&mut self, present: &Commits) -> Result<Vec<(Log, Option<i64>)>, Fault> {
+    async fn observe(&mut self, present: &Commits) -> Vec<(Log, Option<i64>)> {
         let Plan { link, group, .. } = self.plan;
-        let gone = self.known.positions.iter().map(|(log, _)| log).filter(|log| !present.contains_key(*log));
+        let gone = self.known.positions.iter().filter(|(log, _)| !present.contains_key(log));
         let (gone, mut missed) = (gone.cloned().collect(), Vec::new());
-        for log in self.existing(gone).await? {
+        for log in self.deleted(gone).await {
             link.around.groups.forget_partition(group, &log.0, log.1);
             missed.push((log, None));
         }
@@ -123,23 +147,23 @@ impl Turn<'_> {
             }
         }
         self.known.outdated.extend(missed.iter().map(|(log, _)| log.clone()));
-        Ok(missed)
+        missed
     }
 
-    /// Those of these partitions that the active cluster still has. Commits vanish with their topic, and a cluster that has lost its data must
-    /// empty no copy.
-    async fn existing(&mut self, mut logs: Vec<Log>) -> Result<Vec<Log>, Fault> {
+    /// The partitions whose commit at this number was deleted. Commits also vanish with their topic or its disks, and a cluster that has lost its
+    /// data must empty no copy.
+    async fn deleted(&mut self, mut gone: BTreeMap<Log, i64>) -> Vec<Log> {
         let Plan { link, published, .. } = &self.plan;
         let topology = link.source.cluster.topology.load();
-        logs.retain(|(topic, _)| {
-            topology.topics.contains_key(topic)
+        gone.retain(|(topic, index), _| {
+            let partitions = topology.topics.get(topic).map_or(0, |topic| topic.partitions.len());
+            usize::try_from(*index).is_ok_and(|index| index < partitions)
                 && !published.topics.is_replaced(link.source.id, topic, &topology)
         });
-        if self.source.brokers.offsets(&logs).await.len() < logs.len() {
-            (link.source.look_up)(&[]);
-            return Err(link.source.transient("a partition with a deleted commit has no leader"));
-        }
-        Ok(logs)
+        let offsets = self.source.brokers.offsets(&Vec::from_iter(gone.keys().cloned())).await;
+        self.postponed.extend(gone.extract_if(.., |log, _| !offsets.contains_key(log)));
+        gone.retain(|log, number| link.log(log).open().offset(*number) <= offsets[log].end);
+        gone.into_keys().collect()
     }
 
     /// Repeats on the active cluster what it has missed as a standby. A running group could commit at the same moment, so it is left alone.
@@ -180,11 +204,17 @@ impl Turn<'_> {
         if !active.is_empty() && (is_overruled || !self.write_source(active).await) {
             standby.extend(originals);
         }
-        let deleted = standby.extract_if(.., |_, commit| commit.offset < 0).map(|(log, _)| log).collect();
-        for log in self.existing(deleted).await? {
+        let is_unproved = |log: &Log| !self.plan.is_overruled(log, found.get(log).and_then(read));
+        let gone = standby.extract_if(.., |log, commit| commit.offset < 0 && is_unproved(log));
+        let gone = gone
+            .filter_map(|(log, _)| {
+                Some((log.clone(), self.plan.position(&log, link.target.id, found.get(&log))?))
+            })
+            .collect();
+        standby.extend(self.deleted(gone).await.into_iter().map(|log| (log, DELETED)));
+        for (log, _) in standby.iter().filter(|(_, commit)| commit.offset < 0) {
             // The stored state may still know the group, which would then begin at the start of the log.
             link.around.groups.forget_partition(self.plan.group, &log.0, log.1);
-            standby.insert(log, DELETED);
         }
         self.write_target(&standby, found).await?;
         self.known.outdated.clear();
@@ -196,12 +226,24 @@ impl Turn<'_> {
         let Plan { link, group, .. } = self.plan;
         let (mut writes, mut unsettled) = (Writes::default(), BTreeSet::new());
         let is_running = link.around.groups.is_running(group);
-        for log in present.keys().chain(found.keys().filter(|log| !present.contains_key(*log))) {
+        let reads_standby =
+            self.known.reads_standby(found) && Rule::DirectReader.holds() && group != COPY_GROUP;
+        let only_found =
+            found.keys().filter(|log| !present.contains_key(*log) && !self.postponed.contains_key(*log));
+        for log in present.keys().chain(only_found) {
             let (present, found, is_outdated) =
                 (present.get(log), found.get(log), self.known.outdated.contains(log));
             let (step, entry) = (self.plan.step(log, [present, found], is_outdated), found.and_then(read));
             let is_original = entry.is_some_and(|entry| entry.is_original());
             let is_settled = self.plan.published.is_settled(&log.0, link.target.id);
+            // Such a consumer would never let the standby settle.
+            if reads_standby && !is_settled && self.known.unstamped.contains_key(log) {
+                writes.has_conflict |= matches!(step, CommitStep::Copy(_));
+                if let CommitStep::HandOver { copy, .. } = step {
+                    writes.active.insert(log.clone(), stamped(copy, found));
+                }
+                continue;
+            }
             let is_needed = match step {
                 CommitStep::Keep => false,
                 CommitStep::HandOver { .. } => !is_original,
@@ -210,11 +252,15 @@ impl Turn<'_> {
             unsettled.extend((is_needed && !is_settled).then(|| log.0.clone()));
             // Errands copy these, each after the records of its transaction.
             let has_errands = || link.covers(&log.0) && link.is_awaited();
+            let is_urgent = || {
+                let is_ahead = self.plan.position(log, link.target.id, found)
+                    > self.plan.position(log, link.source.id, present);
+                self.plan.is_overruled(log, entry) || (is_outdated && (is_ahead || is_original))
+            };
             match step {
                 CommitStep::Keep => {}
                 CommitStep::Conflict => writes.has_conflict = true,
-                CommitStep::Copy(_)
-                    if has_errands() && !is_outdated && !self.plan.is_overruled(log, entry) => {}
+                CommitStep::Copy(_) if has_errands() && !is_urgent() => {}
                 CommitStep::Copy(copy) => drop(writes.standby.insert(log.clone(), stamped(copy, present))),
                 CommitStep::Delete => drop(writes.standby.insert(log.clone(), DELETED)),
                 // An original counts where it is, so nothing has to race with the group's next commit.
