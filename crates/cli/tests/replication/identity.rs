@@ -176,6 +176,8 @@ fn keep_returned_topic(world: &World) {
     world.until_found("blocker", "topics", RETURNED);
     world.until_found("blocker", "copy", "the topic was deleted on primary");
     assert!(world.direct[PRIMARY].fetch(ORDERS, 0).is_err());
+    // An automatic failback would hold all clients, and then be cancelled.
+    assert_eq!(progress(&world.instances[0], PRIMARY)["ready"], false);
     world.direct[PRIMARY].create(ORDERS.0, 1, &[]);
     world.direct[PRIMARY].until_read(ORDERS, "a b");
     until(|| world.command("readiness"));
@@ -190,6 +192,25 @@ fn a_topic_that_was_deleted_directly_returns_there_only_if_an_operator_keeps_it(
     world.restart(|_| {});
 
     keep_returned_topic(&world);
+}
+
+#[test]
+fn the_deletion_of_a_later_topic_spares_the_last_copy_of_a_lost_one() {
+    for world in [World::new(2), without_ids()] {
+        let world = world.watched("");
+        delete_directly(&world);
+        world.until_logged("topic orders is gone");
+        world.direct[PRIMARY].create(ORDERS.0, 1, &[]);
+        world.until_stopped(ORDERS, "");
+        world.client.create(NEW.0, 1, &[]);
+        world.write_copied(NEW, "x");
+
+        [ORDERS, NEW].iter().for_each(|(topic, _)| world.client.delete(topic));
+
+        until_eq(|| world.has(SECONDARY, NEW), &false);
+        assert!(world.has(SECONDARY, ORDERS));
+        assert_eq!(world.direct[SECONDARY].read(ORDERS), "a b");
+    }
 }
 
 #[test]

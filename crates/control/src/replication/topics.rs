@@ -137,7 +137,7 @@ impl Topics {
             }
             let changed = Vec::from_iter(pass.ledgers.iter().map(|change| change.topic.clone()));
             let (reply, stored) = oneshot::channel();
-            (self.link.around.ask)(Request::Ledgers(self.source.side.id, pass.ledgers, reply));
+            (self.link.around.ask)(Request::Ledgers(self.link.source.id, pass.ledgers, reply));
             match timeout(ENDS_WAIT, stored).await {
                 // They are read again, so that no write undoes what a user has set meanwhile.
                 Ok(Ok(())) => topics.retain(|(topic, _)| pass.waiting.contains(topic)),

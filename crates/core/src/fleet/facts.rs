@@ -68,8 +68,8 @@ pub enum Fact {
     TopicReplaced(Arc<str>, Arc<str>),
     /// Replication: a client has deleted this of a topic.
     Deleted(Arc<str>, Deletion),
-    /// Replication: a client has deleted a topic of this incarnation on this cluster.
-    TopicDeleted(Arc<str>, u64, u16),
+    /// Replication: a client has deleted a whole topic.
+    TopicDeleted(Arc<str>, DeletedTopic),
     /// Replication: the active cluster has a new or larger topic, with so many partitions.
     TopicGrown(u16, Arc<str>, usize),
     /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
@@ -113,6 +113,17 @@ pub struct Correction {
     pub partition: Option<(Arc<str>, i32)>,
     /// Where the group has gone back to; `None`: the offset was deleted.
     pub number: Option<i64>,
+}
+
+/// Which topic of its name a client has deleted. Clusters have their numbers in the logs of the chain.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct DeletedTopic {
+    /// Its [incarnation](crate::log::Topics::incarnation).
+    pub incarnation: u64,
+    /// The cluster that was active.
+    pub cluster: u16,
+    /// The standbys that had its copy. The leader may have seen the next topic first, and dropped the places.
+    pub copies: Vec<u16>,
 }
 
 /// Group, topic and partition.

@@ -214,7 +214,7 @@ impl Topics {
         self.restarted.insert(topic.clone(), (cluster, generation));
     }
 
-    /// On which cluster a client has last deleted a topic of this name through Pointsman, and when that was decided.
+    /// On which cluster a topic of this name was last known to be deleted, and when that was decided.
     pub fn last_deletion(&self, topic: &str) -> Option<(ClusterId, Generation)> {
         let (cluster, generation) = self.ids.get(&LAST_DELETIONS)?.get(topic)?.split_once('@')?;
         Some((ClusterId(cluster.parse().ok()?), generation.parse().ok()?))
@@ -240,7 +240,7 @@ impl Topics {
         all.filter(|topic| self.incarnation(topic) > earlier.incarnation(topic)).cloned().collect()
     }
 
-    /// Tells a topic from former ones of its name. On a cluster without ids it changes only with deletions through Pointsman.
+    /// Tells a topic from former ones of its name. On a cluster without ids it changes with each [known deletion](Self::last_deletion).
     #[inline]
     pub fn identity(&self, topic: &Topic) -> Uuid {
         topic.real_id().unwrap_or_else(|| Uuid::from_u64_pair(0, self.incarnation(&topic.name)))

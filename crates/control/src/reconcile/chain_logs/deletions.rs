@@ -5,7 +5,7 @@
 use super::{super::cluster::ClusterMonitor, ChainLogs};
 use pointsman_core::{
     fleet::facts::Fact,
-    log::{ClusterId, Deletion, Log, SeenDeletion, Topics},
+    log::{ClusterId, Deletion, SeenDeletion, Topics},
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -27,25 +27,23 @@ impl ChainLogs {
         due.retain(|cluster, topics| standbys.contains(cluster) && !topics.is_empty());
         let seen = self.copiers.deleted.take().into_iter().chain(self.copiers.reported.take());
         for (topic, SeenDeletion { deletion, origin }) in seen {
-            let logs = self.logs.of(&topic).unwrap_or_default();
-            let has_restarted = self.topics.has_restarted(&topic);
-            if logs.is_empty() && !has_restarted {
+            if self.logs.of(&topic).is_none() && !self.topics.has_restarted(&topic) {
                 continue;
-            } else if let Some((_, cluster)) = origin.filter(|(_, cluster)| *cluster != home) {
+            } else if let Some(origin) = origin.as_ref().filter(|origin| origin.cluster != home.0) {
                 // A switch has overtaken it, and clients may be writing to the copy.
-                Arc::make_mut(&mut self.topics).set_orphan(&topic, Some(cluster));
+                Arc::make_mut(&mut self.topics).set_orphan(&topic, Some(ClusterId(origin.cluster)));
                 has_changed = true;
                 continue;
             }
-            for standby in standbys
-                .iter()
-                .filter(|id| has_restarted || logs.iter().any(|log| log.places(**id).is_some()))
-            {
+            let origin = origin.filter(|origin| origin.incarnation == self.topics.incarnation(&topic));
+            let mut copies = self.logs.copies(&topic);
+            copies.extend(origin.iter().flat_map(|origin| &origin.copies).map(|standby| ClusterId(*standby)));
+            for standby in standbys.iter().filter(|standby| copies.contains(standby)) {
                 let known =
                     due.entry(*standby).or_default().entry(topic.clone()).or_insert((deletion, generation));
                 *known = (deletion.max(known.0), generation);
             }
-            if origin == Some((self.topics.incarnation(&topic), home)) {
+            if origin.is_some() {
                 self.end_incarnation(&topic, home, generation);
                 has_changed = true;
             }
@@ -72,8 +70,8 @@ impl ChainLogs {
         for (topic, SeenDeletion { deletion, origin }) in self.copiers.deleted.take() {
             // A leader of an older release knows only this one.
             journal.note(Fact::Deleted(topic.clone(), deletion));
-            if let Some((incarnation, cluster)) = origin {
-                journal.note(Fact::TopicDeleted(topic, incarnation, cluster.0));
+            if let Some(origin) = origin {
+                journal.note(Fact::TopicDeleted(topic, origin));
             }
         }
     }
@@ -118,7 +116,10 @@ impl ChainLogs {
             .topics
             .orphans()
             .filter(|(topic, by)| is_listed(topic, *by) == Some(true) || !has_copy(topic, *by));
-        let decided = Vec::from_iter(decided.map(|(topic, by)| (topic.clone(), by)));
+        let decided = Vec::from_iter(decided.filter_map(|(topic, by)| {
+            let is_back = by == home && is_listed(topic, home) == Some(true);
+            Some((topic.clone(), is_back && self.is_new_topic(topic, home, &members)?))
+        }));
         let is_copied = |topic: &str| {
             let logs = self.logs.of(topic).unwrap_or_default();
             members.iter().any(|(id, cluster)| {
@@ -141,18 +142,48 @@ impl ChainLogs {
             );
             Arc::make_mut(&mut self.topics).set_orphan(topic, Some(home));
         }
-        for (topic, by) in &decided {
+        for (topic, is_new) in &decided {
             Arc::make_mut(&mut self.topics).set_orphan(topic, None);
-            // Clients have left and come back. The spans of that time are no part of a new topic.
-            let is_elsewhere = |log: &Log| log.is_scattered() && !log.is_replicated();
-            if *by == home
-                && !self.is_shared(topic)
-                && self.logs.of(topic).unwrap_or_default().iter().any(is_elsewhere)
-            {
+            if *is_new && !self.is_shared(topic) {
+                tracing::warn!(
+                    cluster = &*self.name(home),
+                    "topic {topic} was created again: its offsets begin at 0"
+                );
                 self.restart(topic, home, generation);
+                Arc::make_mut(&mut self.topics).note_deletion(topic, home, generation);
             }
         }
         !found.is_empty() || !decided.is_empty()
+    }
+
+    /// Whether the active cluster has another topic than an orphan, where no id says so. It may only have hidden that one. `None`: its ends are not
+    /// polled yet.
+    fn is_new_topic(
+        &self,
+        topic: &str,
+        home: ClusterId,
+        members: &BTreeMap<ClusterId, &ClusterMonitor>,
+    ) -> Option<bool> {
+        let (logs, active) = (self.logs.of(topic).unwrap_or_default(), &members.get(&home)?.shared);
+        let found = active.topology.load().topics.get(topic)?.clone();
+        // Clients have left and come back. The spans of that time are no part of this topic.
+        if logs.iter().any(|log| log.is_scattered() && !log.is_replicated()) {
+            return Some(true);
+        } else if !found.id.is_nil() {
+            return Some(false);
+        }
+        let mut is_shorter = false;
+        for (index, log) in (0..).zip(logs).take(found.partitions.len()) {
+            let end = active.ends.end(topic, index)?;
+            is_shorter |= members.iter().any(|(id, standby)| {
+                let copy = log
+                    .places(*id)
+                    .filter(|places| places.diverged.is_none())
+                    .zip(standby.shared.ends.end(topic, index));
+                copy.is_some_and(|(places, copied)| end < log.open().offset(places.end(copied)))
+            });
+        }
+        Some(is_shorter)
     }
 
     /// The active cluster, unless a switch is about to replace the logs.

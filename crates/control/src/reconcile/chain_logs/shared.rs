@@ -123,8 +123,8 @@ impl ChainLogs {
                 self.tails.learn(topic, *index, ClusterId(*cluster), tail);
             }
             Fact::Deleted(topic, deletion) => self.copiers.reported.note(topic, *deletion, None),
-            Fact::TopicDeleted(topic, incarnation, cluster) => {
-                self.copiers.reported.note(topic, Deletion::Topic, Some((*incarnation, ClusterId(*cluster))));
+            Fact::TopicDeleted(topic, origin) => {
+                self.copiers.reported.note(topic, Deletion::Topic, Some(origin.clone()));
             }
             Fact::TopicGrown(cluster, topic, partitions) if self.copiers.views.is_some() => {
                 let known = self.copiers.grown.entry((ClusterId(*cluster), topic.clone())).or_default();

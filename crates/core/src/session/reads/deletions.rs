@@ -4,10 +4,14 @@
 
 use crate::{
     Now,
+    fleet::facts::DeletedTopic,
     limits::COPY_DELETION_WAIT,
     log::{Deletion, Generation},
     observe::signal::Signal,
-    session::{ExchangeId, Output, Session, pipeline::exchange::State},
+    session::{
+        ExchangeId, Output, Session,
+        pipeline::exchange::{Exchange, State},
+    },
     snapshot::OneLog,
     support::error::REQUEST_TIMED_OUT,
 };
@@ -47,21 +51,36 @@ impl Session {
         let held = held.or_else(|| self.note_deletions(&logs, now, out).map(Box::new));
         // A switch would take a held answer for a request in flight.
         let may_wait = !self.awaiting.is_exempt && !self.is_settling() && !self.is_switching();
-        self.reads.deletion = held.filter(|held| may_wait && now < held.until && !held.has_followed(&logs));
+        match held.filter(|held| !held.has_followed(&logs)) {
+            Some(held) if may_wait && now < held.until => self.reads.deletion = Some(held),
+            Some(held) if !self.awaiting.is_exempt => _ = self.time_out_deletion(&held, &logs),
+            _ => {}
+        }
         self.reads.deletion.is_some()
+    }
+
+    /// Without an id, the next topic of a name passes for the former one until the deletion is stored. So that must not look complete.
+    fn time_out_deletion(&mut self, held: &HeldDeletion, logs: &OneLog) -> Option<()> {
+        let is_unstored = |topic: &str| {
+            logs.topics.id(logs.clusters.home, topic).is_nil()
+                && held.topics.contains(&(topic.into(), logs.topics.incarnation(topic)))
+        };
+        let exchange = self.exchange(held.id)?;
+        let mut answer = decoded(exchange)?;
+        for topic in answer.structs_mut("Responses").filter(|topic| is_unstored(topic.str("Name"))) {
+            topic.set("ErrorCode", REQUEST_TIMED_OUT);
+        }
+        let frame =
+            value::encode_response(exchange.rule.key.0, exchange.version, exchange.correlation, &answer)
+                .ok()?;
+        exchange.state = State::Ready(frame.into());
+        Some(())
     }
 
     /// `None`: there is no answer yet.
     fn note_deletions(&self, logs: &OneLog, now: Now, out: &mut Output) -> Option<HeldDeletion> {
         let (id, home) = (self.pipeline.ids().start, logs.clusters.home);
-        let exchange = self.exchange_of(id)?;
-        let frame = match &exchange.state {
-            State::Ready(frame) => frame.clone(),
-            State::Gathered(pieces) => pieces.concat().into(),
-            _ => return None,
-        };
-        let body = frame.slice(frame.len().min(4)..);
-        let (_, answer) = value::decode_response(exchange.rule.key.0, exchange.version, &body).ok()?;
+        let answer = decoded(self.exchange_of(id)?)?;
         // After a timeout the deletion goes on.
         let is_accepted = |entry: &Struct| matches!(entry.i16("ErrorCode"), 0 | REQUEST_TIMED_OUT);
         for topic in answer.structs("Topics").filter(|topic| topic.structs("Partitions").any(is_accepted)) {
@@ -72,7 +91,12 @@ impl Session {
             answer.structs("Responses").filter(|topic| is_accepted(topic)).map(|topic| topic.str("Name"))
         {
             let incarnation = logs.topics.incarnation(topic);
-            logs.deletions.note(topic, Deletion::Topic, Some((incarnation, home)));
+            let copies = logs.logs.copies(topic).iter().map(|standby| standby.0).collect();
+            logs.deletions.note(
+                topic,
+                Deletion::Topic,
+                Some(DeletedTopic { incarnation, cluster: home.0, copies }),
+            );
             if logs.logs.of(topic).is_some() || logs.topics.has_restarted(topic) {
                 topics.push((topic.into(), incarnation));
             }
@@ -92,4 +116,14 @@ impl HeldDeletion {
                 && !logs.clusters.live().any(|standby| logs.topics.awaits_deletion(standby, topic))
         })
     }
+}
+
+fn decoded(exchange: &Exchange) -> Option<Struct> {
+    let frame = match &exchange.state {
+        State::Ready(frame) => frame.clone(),
+        State::Gathered(pieces) => pieces.concat().into(),
+        _ => return None,
+    };
+    let body = frame.slice(frame.len().min(4)..);
+    Some(value::decode_response(exchange.rule.key.0, exchange.version, &body).ok()?.1)
 }
