@@ -10,13 +10,14 @@ use crate::{
     log, observer,
     peers::Trial,
     plan::{Event, Fault, Plant, STALL_MS, Step},
+    requests::Request,
     setup::Setup,
     stage::{PATIENCE, Stage},
     sys,
 };
 use evidence::Scope;
 use outages::Lost;
-use pointsman_sandbox::{Action, Injected};
+use pointsman_sandbox::{Action, Injected, client::batch::Record};
 use pointsman_testkit::{
     judge::{Kind, promises},
     rng::Rng,
@@ -298,19 +299,26 @@ impl Play {
             .followed
             .last()
             .filter(|topic| strays && chain == 0 && (topic.is_table || self.migrations == 0));
-        let stray =
-            topic.map(|topic| (self.stage.real(&topic.name), self.applications.unanswered_record(topic)));
+        let stray = topic.map(|topic| (topic.clone(), self.applications.unanswered_record(topic)));
         let (since, command) =
             (sys::now(), self.stage.begin_switch(chain, self.stage.setup.standby(chain, active)));
         self.strike(step)?;
         self.stage.complete(command)?;
         let is_left = self.stage.await_switch(chain)? != active;
         self.note(promises::Event::Switch, Scope::Chain(chain), since);
-        if let Some((topic, record)) = stray.filter(|_| is_left) {
+        if let Some((topic, mut record)) = stray.filter(|_| is_left) {
+            let stage = &mut self.stage;
+            // Its producer has resent it, or has given up.
+            if stage.rng.chance(50) {
+                self.applications.write_directly(&topic, 1, |resent| {
+                    record = Record { timestamp: record.timestamp - 1, ..resent };
+                    stage.ask(&stage.setup.bootstrap(), &Request::produce(&topic.name, record.clone()))
+                })?;
+            }
             self.stage.machine.run_for(self.stage.rng.ms(0, 1_500));
             self.burst();
             log::note(&format!("a write reaches {active}"));
-            self.stage.write_at(self.stage.setup.servers(active), &topic, record);
+            self.stage.write_at(self.stage.setup.servers(active), &self.stage.real(&topic.name), record);
             self.note(promises::Event::Connections, Scope::Chain(chain), sys::now());
         }
         if self.stage.setup.strands_records() {
