@@ -174,11 +174,13 @@ fn a_topic_that_vanishes_on_the_active_cluster_keeps_its_copied_commits() {
 }
 
 #[test]
-fn an_active_cluster_that_loses_records_and_offsets_empties_no_copy() {
+fn a_copied_commit_stays_while_the_active_cluster_lacks_its_records() {
     let world = World::of_kind(KINDS[0]);
     world.client.create(TABLE.0, 1, &[]);
     world.write_copied(TABLE, "a b");
     world.commit_groups();
+    // Otherwise the copier brings the records back.
+    world.stall(PRIMARY, ORDERS);
 
     world.clusters[PRIMARY].truncate(ORDERS.0, ORDERS.1, 0);
     world.direct[PRIMARY].delete_group("kept");
