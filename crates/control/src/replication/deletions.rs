@@ -28,7 +28,7 @@ struct Deleter {
 }
 
 pub(super) async fn run(link: Arc<Link>) {
-    // By topic and generation: when a deletion was first tried, and when it is tried next.
+    // By topic and generation: when a deletion was first tried, and when it is tried next. `Now::MAX`: it has followed.
     let mut times = BTreeMap::<(Arc<str>, u64), [Now; 2]>::new();
     let mut views = link.around.view.clone();
     loop {
@@ -53,11 +53,18 @@ pub(super) async fn run(link: Arc<Link>) {
             let key = (topic.clone(), generation);
             let [first, next] =
                 times.entry(key.clone()).or_insert(before.get(&key).copied().unwrap_or([link.now(); 2]));
-            if link.now() < *next {
+            if *next == Now::MAX {
+                // A repetition would also follow what was deleted directly since.
+                done.extend([key]);
+                continue;
+            } else if link.now() < *next {
                 continue;
             }
             match deleter.follow(topic, deletion, *first).await {
-                Ok(()) => done.extend([key]),
+                Ok(()) => {
+                    *next = Now::MAX;
+                    done.extend([key]);
+                }
                 Err(Fault::Transient(why)) => tracing::debug!(%topic, "a deletion follows later: {why}"),
                 Err(Fault::Lasting(why)) => {
                     tracing::warn!(%topic, "a deletion does not follow: {why}");
