@@ -248,7 +248,7 @@ impl Play {
             }
             Plant::Pause => self.stage.machine.freeze(READERS, HISTORY),
             Plant::Expiry => {
-                self.stage.setup.clusters().for_each(|name| self.stage.cluster(name).expire(i64::MAX))
+                self.stage.setup.clusters().for_each(|name| self.stage.cluster(name).expire(i64::MAX));
             }
             Plant::Holes => {
                 let active = self.stage.active(0)?;

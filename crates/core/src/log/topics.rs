@@ -269,7 +269,7 @@ impl Topics {
     pub fn set_orphan(&mut self, topic: &Arc<str>, by: Option<ClusterId>) {
         match by {
             Some(cluster) => {
-                drop(self.ids.entry(ORPHANS).or_default().insert(topic.clone(), cluster.0.to_string()))
+                drop(self.ids.entry(ORPHANS).or_default().insert(topic.clone(), cluster.0.to_string()));
             }
             None => self.forget_id(ORPHANS, topic),
         }

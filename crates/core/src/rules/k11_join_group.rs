@@ -36,7 +36,7 @@ pub(crate) fn has_positions(request: &Struct, says: bool, logs: &crate::log::Log
     request.str("ProtocolType") == "consumer"
         && subscriptions.any(|subscription| {
             without_claims(subscription.clone(), says).is_some()
-                && !subscribed_topics(subscription).any(|topic| topic.starts_with(b"__") && !has_log(&topic))
+                && !subscribed_topics(subscription).any(|topic| topic.starts_with(b"__") && !has_log(topic))
         })
 }
 

@@ -176,7 +176,7 @@ impl World {
             Event::Cut(_) if self.has_delivered => return None,
             Event::Cut(Role::Active) if self.active.end() > self.log.open().real => world.active.cut(),
             Event::Cut(Role::Standby) if self.standby.end() > places.open()?.real.max(self.standby.start) => {
-                world.standby.cut()
+                world.standby.cut();
             }
             Event::Expire if self.standby.start == 0 && self.standby.end() > 0 => world.standby.start = 1,
             Event::Cut(_) | Event::Expire => return None,
@@ -241,7 +241,7 @@ impl World {
             }
             Step::Deliver { place, tail: None, .. } => self.deliver(&mut LateRecords::new(place, false)),
             Step::Deliver { place, tail: Some(tail), .. } => {
-                self.deliver(&mut ForeignRecords::new(place, tail, false))
+                self.deliver(&mut ForeignRecords::new(place, tail, false));
             }
             Step::Copy { mut cursor, rest, .. } => {
                 let (mut shared, places) =
