@@ -202,7 +202,7 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Once => (Case("crash-while-late-records-come"), DUPLICATE),
         Rule::Hold => (Case("three-outages"), WRONG_VALUE),
         Rule::Permit => (Case("instance-sleeps-through-a-failover"), DUPLICATE),
-        Rule::FirstBatch => (Case("first-copy-is-refused"), "the copies differ"),
+        Rule::FirstBatch => (Case("first-copy-is-refused"), "offsets with two records"),
         Rule::Migration => (Case("migration-with-a-lag"), LOST),
         Rule::ScatteredGroups => (Case("scattered-with-groups-behind"), LOST),
         Rule::ScatteredReaders => (Case("scattered-and-standby-fails"), LOST),

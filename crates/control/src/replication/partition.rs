@@ -3,7 +3,7 @@
 use pointsman_core::{
     Now,
     log::{
-        Span,
+        ClusterId, Log, Span,
         copy::{BadBatch, Cursor, ForeignTail},
         standby::Memory,
     },
@@ -17,6 +17,8 @@ pub(super) struct Partition {
     /// The end of the copy, as last checked or acknowledged.
     pub(super) cursor: Option<Cursor>,
     pub(super) memory: Memory,
+    /// The log that `memory` refers to.
+    log: Option<Log>,
     /// The last fault, until the copy gets further.
     pub(super) fault: Option<Fault>,
     pub(super) failures: u32,
@@ -68,6 +70,13 @@ pub(super) enum Fault {
 }
 
 impl Partition {
+    /// Progress belongs to the stored places, so it outlasts a change that was refused.
+    pub(super) fn follow(&mut self, log: &Log, standby: ClusterId) {
+        if self.log.replace(log.clone()).is_some_and(|before| before.places(standby) != log.places(standby)) {
+            self.memory.note_store();
+        }
+    }
+
     /// What an operator has to do.
     pub(super) fn need(&self) -> Option<&String> {
         match &self.fault {

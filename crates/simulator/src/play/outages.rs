@@ -120,6 +120,7 @@ impl Play {
         let standby = self.stage.setup.standby(0, active);
         self.stage.refuse_produces(standby, Some(&self.stage.real(&topic.name)));
         self.open(&topic);
+        self.followed.push(topic);
         // Several batches wait by then.
         self.stage.machine.run_for(Duration::from_secs(4));
         self.catch_up();

@@ -60,10 +60,12 @@ impl Subject {
         let (topic, index) = key;
         let ids =
             link.topic_ids(topic).ok_or_else(|| Fault::Transient("the topic was created again".into()))?;
+        let log = link.log(key);
+        link.edit(key, |known| known.follow(&log, link.target.id));
         let (view, known) = (link.view(), link.partitions().get(key).cloned().unwrap_or_default());
         let left = view.left_ms.iter().find(|(id, _)| *id == link.target.id);
         let facts = Facts {
-            log: link.log(key),
+            log,
             active: link.source.id,
             standby: link.target.id,
             source,

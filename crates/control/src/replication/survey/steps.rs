@@ -38,10 +38,7 @@ impl Survey {
             }
             Step::Store { places, kept, cause } => {
                 cause.inspect(|cause| report(&link, subject, *cause));
-                link.edit(key, |partition| {
-                    (partition.cursor, partition.taken_until) = (None, Now::ZERO);
-                    partition.memory.note_store();
-                });
+                link.edit(key, |partition| (partition.cursor, partition.taken_until) = (None, Now::ZERO));
                 let (log, before) = (key.clone(), facts.log.clone());
                 return Ok(Some(Change {
                     log,
