@@ -231,13 +231,16 @@ pub fn last_lines(text: &str, count: usize) -> String {
 }
 
 /// Polls `check` until it gives a value; after `limit` the error is what `check` last said.
+/// The pause is a twentieth of the time so far, within 10 to 100 ms, so that a long wait leaves the CPU to what it waits for.
 pub fn wait_for<T>(limit: Duration, mut check: impl FnMut() -> Result<T, String>) -> Result<T, String> {
-    let deadline = Instant::now() + limit;
+    let begun = Instant::now();
     loop {
         match check() {
             Ok(value) => return Ok(value),
-            Err(state) if Instant::now() > deadline => return Err(format!("not within {limit:?}: {state}")),
-            Err(_) => std::thread::sleep(Duration::from_millis(10)),
+            Err(state) if begun.elapsed() > limit => return Err(format!("not within {limit:?}: {state}")),
+            Err(_) => std::thread::sleep(
+                (begun.elapsed() / 20).clamp(Duration::from_millis(10), Duration::from_millis(100)),
+            ),
         }
     }
 }
