@@ -7,7 +7,7 @@ use super::{
     link::{Fault, Hold, Link, Request},
     partition::Order,
 };
-use crate::kafka::Log;
+use crate::kafka::{CallError, Log};
 use pointsman_core::{
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
@@ -210,6 +210,22 @@ impl Deliverer {
             );
         });
         Ok(())
+    }
+}
+
+impl Link {
+    /// Takes the answer of the active cluster to late records.
+    pub(super) fn late_answer(
+        &self,
+        topic: &Arc<str>,
+        answer: Option<Result<i64, CallError>>,
+    ) -> Result<i64, Fault> {
+        if let Some(Err(CallError::Code { code, .. })) = &answer
+            && self.refusals.add(topic, |refused| refused.with_late(*code), self.now()) == Some(true)
+        {
+            return Err(self.source.transient("the topic's settings are being adapted to its late records"));
+        }
+        self.source.part(answer)
     }
 }
 

@@ -1,7 +1,5 @@
 //! The topics whose history a standby has refused. This is not stored: a new copier meets the same refusal, or no longer needs it.
 
-use super::link::{Fault, Link};
-use crate::kafka::CallError;
 use pointsman_core::{
     Now,
     limits::COPY_READY_LAG,
@@ -40,7 +38,12 @@ impl Refusals {
         self.add(topic, |refused| refused.with(code, bytes), now)
     }
 
-    fn add(&self, topic: &Arc<str>, with: impl FnOnce(Refused) -> Option<Refused>, now: Now) -> Option<bool> {
+    pub(super) fn add(
+        &self,
+        topic: &Arc<str>,
+        with: impl FnOnce(Refused) -> Option<Refused>,
+        now: Now,
+    ) -> Option<bool> {
         let mut all = self.all();
         let before = all.get(topic).copied().unwrap_or_default();
         let refused = with(before.refused)?;
@@ -72,21 +75,5 @@ impl Refusals {
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Refusal>> {
         self.batches.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Link {
-    /// Takes the answer of the active cluster to late records.
-    pub(super) fn late_answer(
-        &self,
-        topic: &Arc<str>,
-        answer: Option<Result<i64, CallError>>,
-    ) -> Result<i64, Fault> {
-        if let Some(Err(CallError::Code { code, .. })) = &answer
-            && self.refusals.add(topic, |refused| refused.with_late(*code), self.now()) == Some(true)
-        {
-            return Err(self.source.transient("the topic's settings are being adapted to its late records"));
-        }
-        self.source.part(answer)
     }
 }

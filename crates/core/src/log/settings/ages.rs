@@ -1,18 +1,12 @@
 //! Limits on the age of a record. They belong to one cluster, and are lifted there while they refuse copies or late records.
 
 use super::{
+    ledger::Lifted,
     observed::Observed,
     verdict::{Verdict, Verdicts},
 };
-use crate::log::ClusterId;
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 const UNLIMITED: &str = "9223372036854775807";
-
-/// The lifted limits of each cluster, with the overrides that they get back.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Lifted(BTreeMap<ClusterId, BTreeMap<String, Option<String>>>);
 
 impl Lifted {
     /// Adds the verdicts on the limits of one cluster.

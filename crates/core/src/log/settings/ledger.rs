@@ -3,7 +3,6 @@
 //! Only a change on the active cluster that Pointsman has not made is intent. A mere difference between two clusters never is.
 
 use super::{
-    ages::Lifted,
     catalog::{self, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC},
     observed::{Observed, Value},
 };
@@ -24,6 +23,10 @@ pub struct Ledger {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) lifted: Lifted,
 }
+
+/// The lifted [age limits](super::ages) of each cluster, with the overrides that they get back.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Lifted(pub(super) BTreeMap<ClusterId, BTreeMap<String, Option<String>>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
