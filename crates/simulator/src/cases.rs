@@ -32,6 +32,8 @@ const CUT: Fault = Fault::Cut { percent: 100 };
 /// Coincidences that drawn steps seldom have. Each has to pass.
 const RARE: &[Case] = &[
     case("destroyed-for-good", plain, &[DESTROY]),
+    case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
+    case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
     case("reset-before-a-loss", plain, &[Step::of(Event::Reset).pause(0), lose(Ending::Sudden), RETURN]),
     case("drain-after-cut-connections", switch_points, &[QUIET.fault(0, CUT).pause(110), SWITCH]),
     case("write-after-a-switch", plain, &[Step::of(Event::Switch { chain: 0, strays: true }), SWITCH]),
@@ -167,8 +169,18 @@ const FAILING: &[Case] = &[
     case("unclean-election-behind-a-failover", world, &[KILL, RETURN, change(Change::DeepElection)]),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
-    case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
-    case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
+    case(
+        "migration-before-a-group-goes-back",
+        |usual| Setup { is_replicated: false, fails_back: true, ..crossed(usual) },
+        &[
+            MIGRATE,
+            Step::of(Event::Lose { chain: 1, ending: Ending::Hangs }).pause(270),
+            RETURN.pause(0),
+            MIGRATE.pause(0),
+            MIGRATE.pause(0),
+            MIGRATE,
+        ],
+    ),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
     case(
         "switch-during-a-rebalance",

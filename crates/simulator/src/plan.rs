@@ -175,9 +175,11 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
             *ending = Ending::Killed;
         }
     }
-    // `old-cluster-fails-after-a-switch`
+    // `old-cluster-fails-after-a-switch`, `migration-before-a-group-goes-back`
     for at in 1..steps.len() {
-        if matches!(steps[at].event, Event::LoseStandby { .. }) {
+        let goes_back =
+            setup.is_one_log && !setup.is_replicated && matches!(steps[at - 1].event, Event::Return);
+        if matches!((steps[at].event, goes_back), (Event::LoseStandby { .. }, _) | (Event::Migrate, true)) {
             steps[at - 1].pause += Duration::from_secs(4);
         }
     }

@@ -149,6 +149,7 @@ fn the_open_faults_are_still_found() {
         ("commit-resent-after-a-switch", ERROR),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),
+        ("migration-before-a-group-goes-back", DUPLICATE),
     ] {
         assert!(
             (0..SEARCHED).any(|seed| finds(&format!("--case {case} --seed {seed}"), violation)),
