@@ -20,8 +20,9 @@ impl Facts {
     pub(super) fn rejoin(&self, places: &Places, from: i64) -> Asked<Step> {
         let open = self.open_transaction()?;
         let end = places.end(open.unwrap_or(self.target.end));
-        if let Some(offset) = open.filter(|_| end < from) {
-            // An abort would undo records that the log has.
+        let is_late = places.foreign_tail().is_none() && from < self.log.open().first;
+        if let Some(offset) = open.filter(|_| end < from || is_late) {
+            // An abort would undo records that the log has. And until late records are hidden, a failover back offers them again.
             return Ok(Step::Halt(Halt::OpenTransaction(offset)));
         } else if let Some(step) = self.repair(places, from.min(end))? {
             return Ok(step);
