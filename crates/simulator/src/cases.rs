@@ -54,6 +54,11 @@ const RARE: &[Case] = &[
         &[KILL.pause(0), RETURN, KILL.pause(0), RETURN, KILL.pause(0), RETURN],
     ),
     case(
+        "new-values-meet-late-ones",
+        |usual| Setup { latency: Duration::from_millis(10), ..plain(usual) },
+        &[KILL.lag(1_500).pause(0), RETURN.pause(0), KILL.lag(1_500).pause(0), RETURN],
+    ),
+    case(
         "instance-sleeps-through-a-failover",
         |usual| plain(usual).with_peers(false),
         &[Step::of(Event::Sleep("i1", Duration::from_secs(8))).pause(0), KILL.pause(8_000), RETURN],

@@ -51,6 +51,7 @@ fn the_first_seeds_of_each_kind_have_no_violation() {
     {
         simulate(&format!("--seeds {first}..{}", first + count));
     }
+    simulate("--case three-outages --seeds 0..12");
 }
 
 #[test]
@@ -195,13 +196,13 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Late => (asynchronous, LOST),
         Rule::Handover => (asynchronous, DUPLICATE),
         Rule::Jump => (asynchronous, "offsets with two records"),
-        Rule::Newest => (asynchronous, "records out of order"),
+        Rule::Newest => (Case("new-values-meet-late-ones"), WRONG_VALUE),
         Rule::StoredPlace => (Case("crash-during-a-first-copy"), STOPPED),
         Rule::Rewind => (Case("reset-before-a-loss"), LOST),
         Rule::Placement => (Case("write-after-a-switch"), UNCOPIED),
         Rule::Tombstone => (Case("tombstones-expire"), WRONG_VALUE),
         Rule::Once => (Case("crash-while-late-records-come"), DUPLICATE),
-        Rule::Hold => (Case("three-outages"), WRONG_VALUE),
+        Rule::Hold => (Case("new-values-meet-late-ones"), WRONG_VALUE),
         Rule::Permit => (Case("instance-sleeps-through-a-failover"), DUPLICATE),
         Rule::FirstBatch => (Case("first-copy-is-refused"), "offsets with two records"),
         Rule::Migration => (Case("migration-with-a-lag"), LOST),

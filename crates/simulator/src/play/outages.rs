@@ -162,7 +162,7 @@ impl Play {
             self.stage.await_fetch(lost.name, &names, REJOIN);
             self.stage
                 .machine
-                .run_for(self.stage.setup.latency * u32::try_from(self.stage.rng.below(12)).unwrap_or(0));
+                .run_for(self.stage.setup.latency * u32::try_from(self.stage.rng.below(30)).unwrap_or(0));
             self.applications.rewrite_uncopied(&self.prices);
         }
         self.strike(step)?;
