@@ -56,12 +56,12 @@ const RARE: &[Case] = &[
     case(
         "new-values-meet-late-ones",
         |usual| Setup { latency: Duration::from_millis(10), ..plain(usual) },
-        &[KILL.lag(1_500).pause(0), RETURN.pause(0), KILL.lag(1_500).pause(0), RETURN],
+        &[KILL.lag(1_500).pause(0), RETURN, KILL.lag(1_500).pause(0), RETURN],
     ),
     case(
         "instance-sleeps-through-a-failover",
         |usual| plain(usual).with_peers(false),
-        &[Step::of(Event::Sleep("i1", Duration::from_secs(8))).pause(0), KILL.pause(8_000), RETURN],
+        &[lose(Ending::Overslept), RETURN],
     ),
     case(
         "first-copy-is-refused",

@@ -51,6 +51,12 @@ impl Play {
         if self.stage.setup.is_replicated && ending != Ending::Sudden && self.stage.rng.chance(60) {
             self.delay_copy(chain, name);
         }
+        if ending == Ending::Overslept {
+            let time = Duration::from_secs(8);
+            self.stage.machine.freeze("i1", time);
+            self.note_during(Event::Instance, Scope::All, sys::now()..sys::now() + time, None);
+            self.burst();
+        }
         if !self.stage.setup.strands_records() {
             self.burst();
         }
