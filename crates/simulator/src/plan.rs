@@ -76,7 +76,7 @@ pub(crate) enum Event {
 /// How a cluster is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// It is killed while the second instance sleeps, for which its last records are waiting.
+    /// It is killed while an instance sleeps, for which its last records are waiting.
     Overslept,
     Killed,
     /// It is killed right after the event before.

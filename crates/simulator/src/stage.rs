@@ -222,7 +222,7 @@ impl Stage {
     }
 }
 
-fn process(instance: usize) -> String {
+pub(crate) fn process(instance: usize) -> String {
     format!("i{instance}")
 }
 

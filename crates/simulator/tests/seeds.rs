@@ -203,7 +203,7 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Tombstone => (Case("tombstones-expire"), WRONG_VALUE),
         Rule::Once => (Case("crash-while-late-records-come"), DUPLICATE),
         Rule::Hold => (Case("new-values-meet-late-ones"), WRONG_VALUE),
-        Rule::Permit => (Case("instance-sleeps-through-a-failover"), DUPLICATE),
+        Rule::Permit => (Case("instance-sleeps-through-a-failover"), WRONG_VALUE),
         Rule::FirstBatch => (Case("first-copy-is-refused"), "offsets with two records"),
         Rule::Migration => (Case("migration-with-a-lag"), LOST),
         Rule::ScatteredGroups => (Case("scattered-with-groups-behind"), LOST),

@@ -53,7 +53,8 @@ impl Play {
         }
         if ending == Ending::Overslept {
             let time = Duration::from_secs(8);
-            self.stage.machine.freeze("i1", time);
+            let instance = crate::stage::process(self.stage.rng.below(self.stage.setup.instances));
+            self.stage.machine.freeze(&instance, time);
             self.note_during(Event::Instance, Scope::All, sys::now()..sys::now() + time, None);
             self.burst();
         }
@@ -65,6 +66,9 @@ impl Play {
         let since = sys::now();
         self.stage.lose(name, ending == Ending::Hangs);
         self.applications.resume_writers();
+        if ending == Ending::Overslept {
+            self.applications.rewrite_uncopied(&self.prices);
+        }
         self.strike(step)?;
         let events = self.await_failovers(name, &actives)?;
         let is_served = events.iter().all(|(_, event)| *event != Event::Unavailable);
