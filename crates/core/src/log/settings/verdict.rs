@@ -132,7 +132,11 @@ impl Decision {
             copied(name).zip(needed).is_some_and(|(value, needed)| !catalog::is_at_least(value, needed))
         };
         let (policy, own) = (kept(CLEANUP_POLICY), copied(CLEANUP_POLICY));
-        if has(own, "compact") && !has(policy, "compact") {
+        // The active cluster may only withhold the compaction that users want. That must not bar the way back.
+        if has(own, "compact")
+            && !has(policy, "compact")
+            && !has(self.ledger.intent(CLEANUP_POLICY), "compact")
+        {
             return Some(CLEANUP_POLICY);
         }
         let retention = |name: &str| if has(policy, "delete") { kept(name) } else { Some("-1") };
