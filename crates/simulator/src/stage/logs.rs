@@ -2,9 +2,9 @@
 
 use super::{PATIENCE, Stage};
 use crate::{applications::id_in, setup::TOMBSTONES, sys};
-use pointsman_core::log::copy::Fetched;
+use pointsman_core::log::copy::{Fetched, Run};
 use pointsman_sandbox::{Action, Cluster, Injected};
-use pointsman_wire::ApiKey;
+use pointsman_wire::{ApiKey, BatchHeader};
 use std::{
     collections::HashSet,
     sync::Arc,
@@ -26,11 +26,16 @@ impl Stage {
         ids(&self.clusters[cluster], &self.real(topic))
     }
 
-    /// The ids of a topic's records that are on more than one cluster.
+    /// The ids of a topic's records that are on more than one cluster. The original of a delivered record is no copy of that.
     pub(crate) fn copied(&self, topic: &str) -> HashSet<String> {
         let (name, mut seen) = (self.real(topic), HashSet::new());
+        let written = |is_meant: fn(&BatchHeader) -> bool| -> HashSet<String> {
+            self.clusters.values().flat_map(|cluster| ids_of_batches(cluster, &name, is_meant)).collect()
+        };
+        let only_delivered = &written(|header| Run::is_of_copier(header.producer_id))
+            - &written(|header| Run::of(header).is_some());
         let all = self.clusters.values().flat_map(|cluster| ids(cluster, &name));
-        all.filter(|id| !seen.insert(id.clone())).collect()
+        all.filter(|id| !seen.insert(id.clone()) && !only_delivered.contains(id)).collect()
     }
 
     /// Runs until somebody fetches records of one of these topics from a cluster, or for `limit`.
@@ -95,10 +100,19 @@ pub(crate) fn ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
 
 /// The id of each record in each replica.
 pub(crate) fn id_list(cluster: &Cluster, topic: &str) -> Vec<String> {
+    ids_of_batches(cluster, topic, |_| true)
+}
+
+fn ids_of_batches(cluster: &Cluster, topic: &str, is_meant: fn(&BatchHeader) -> bool) -> Vec<String> {
     let mut ids = Vec::new();
     for records in cluster.batches(topic) {
         let fetched = Fetched { records, ..Fetched::default() };
-        for batch in fetched.batches().expect("sound batches").iter().filter(|batch| batch.is_committed) {
+        for batch in fetched
+            .batches()
+            .expect("sound batches")
+            .iter()
+            .filter(|batch| batch.is_committed && is_meant(&batch.header))
+        {
             let read = batch.each(|record| {
                 ids.extend(id_in(record.content));
                 Ok(())
