@@ -56,7 +56,7 @@ const RARE: &[Case] = &[
     case(
         "new-values-meet-late-ones",
         |usual| Setup { latency: Duration::from_millis(10), ..plain(usual) },
-        &[KILL.lag(1_500).pause(0), RETURN, KILL.lag(1_500).pause(0), RETURN],
+        &[KILL.lag(1_500).pause(0), RETURN.pause(0), KILL.lag(1_500).pause(0), RETURN],
     ),
     case(
         "instance-sleeps-through-a-failover",
@@ -162,6 +162,12 @@ const WORLD: &[Case] = &[
     ),
     case("standby-loses-its-tail", world, &[LOSE_STANDBY, change(Change::LoseTail), RETURN, DESTROY]),
     case("unclean-election", world, &[change(Change::UncleanElection(At::Active)), SWITCH]),
+    case("unclean-election-behind-a-failover", world, &[KILL, RETURN, change(Change::DeepElection), SWITCH]),
+    case(
+        "unclean-election-behind-a-failback",
+        world,
+        &[KILL, RETURN, SWITCH, change(Change::DeepElection), DESTROY],
+    ),
     case("unclean-election-on-a-standby", world, &[change(Change::UncleanElection(At::Standby)), DESTROY]),
     case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
 ];
@@ -171,7 +177,6 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
-    case("unclean-election-behind-a-failover", world, &[KILL, RETURN, change(Change::DeepElection)]),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case(

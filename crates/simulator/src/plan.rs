@@ -245,7 +245,7 @@ fn draw_world(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
 fn draw_change(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     let cluster = if rng.chance(50) { At::Active } else { At::Standby };
     let owner = if rng.chance(50) { At::Pointsman } else { At::Active };
-    let change = match rng.below(18) {
+    let change = match rng.below(19) {
         0 | 1 => Change::Retention(owner, LONG),
         2 => Change::Retention(At::Standby, SHORT),
         3 => Change::RefusedRetention,
@@ -260,6 +260,7 @@ fn draw_change(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
         11 => return vec![Step::of(SWITCH), draw_step(Event::World(Change::Write(At::Standby)), setup, rng)],
         12 | 13 => Change::UncleanElection(cluster),
         14 => Change::Quota(cluster, rng.ms(500, 10_000)),
+        18 => return vec![Step::of(SWITCH), draw_step(Event::World(Change::DeepElection), setup, rng)],
         number => {
             let change = if number == 15 { Change::Retention(owner, LONG) } else { Change::LoseTail };
             let loss = match cluster {

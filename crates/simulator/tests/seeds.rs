@@ -78,6 +78,7 @@ fn rare_coincidences_have_no_violation() {
         "former-chain-is-destroyed-twice",
         "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
+        "new-values-meet-late-ones",
     ] {
         simulate(&format!("--case {case} --seeds 0..2"));
     }
@@ -113,6 +114,8 @@ fn no_change_on_the_clusters_has_a_violation() {
         "lost-tail",
         "standby-loses-its-tail",
         "unclean-election",
+        "unclean-election-behind-a-failover",
+        "unclean-election-behind-a-failback",
         "unclean-election-on-a-standby",
         "fetch-quota",
     ] {
@@ -145,7 +148,6 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
-        ("unclean-election-behind-a-failover", LOST),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("commit-resent-after-a-switch", ERROR),
         ("switch-points-fail-over-and-back", REREAD),
@@ -188,6 +190,7 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Stray => (Case("write-after-a-switch"), DUPLICATE),
         Rule::Direct => (Case("direct-writer"), LOST),
         Rule::Comparison => (Case("lost-tail"), LOST),
+        Rule::Cut => (Case("unclean-election-behind-a-failover"), LOST),
         Rule::History => (Case("retention-raised-in-an-outage"), LOST),
         Rule::Committed => (asynchronous, "aborted records consumed"),
         Rule::Gap => (asynchronous, "the copies differ"),

@@ -114,6 +114,17 @@ impl Client {
         Vec::from_iter(self.records(of).iter().map(|stored| word(&stored.record))).join(" ")
     }
 
+    /// Those that a consumer at this offset has yet to get.
+    pub(super) fn read_from(&self, of: Partition<'_>, offset: i64) -> String {
+        let unread = self.records(of).into_iter().filter(|stored| stored.offset >= offset);
+        Vec::from_iter(unread.map(|stored| word(&stored.record))).join(" ")
+    }
+
+    /// The highest timestamp in each of the first batches.
+    pub(super) fn timestamps(&self, of: Partition<'_>) -> Vec<i64> {
+        until(|| self.fetch(of, 0)).batches().expect("batches").iter().map(FetchedBatch::timestamp).collect()
+    }
+
     /// Those records as `offset:word`.
     pub(super) fn numbered(&self, of: Partition<'_>) -> String {
         Vec::from_iter(

@@ -195,6 +195,24 @@ fn a_topic_that_was_deleted_directly_returns_there_only_if_an_operator_keeps_it(
 }
 
 #[test]
+#[ignore = "needs etcd"]
+fn a_switch_right_after_direct_deletions_creates_no_topic_again() {
+    let Some(etcd) = etcd_or_skip("a_switch_right_after_direct_deletions_creates_no_topic_again") else {
+        return;
+    };
+    let mut world = World::new(2);
+    world.main = world.main.replace("hold: 1s", "hold: 1s, catch_up: 20s");
+    drop(start_peers(&mut world, &etcd));
+    world.write_copied(ORDERS, "a b");
+    world.until_ready(SECONDARY);
+
+    world.direct[PRIMARY].delete(ORDERS.0);
+    world.switch(SECONDARY);
+
+    keep_returned_topic(&world);
+}
+
+#[test]
 fn the_deletion_of_a_later_topic_spares_the_last_copy_of_a_lost_one() {
     for world in [World::new(2), without_ids()] {
         let world = world.watched("");

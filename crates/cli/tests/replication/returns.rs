@@ -164,6 +164,65 @@ fn records_that_an_unclean_election_has_lost_are_delivered_from_the_standby() {
     }
 }
 
+/// Returns the position of a reader that has got all records before the election.
+fn cut_behind_a_switch(world: &World, before: impl FnOnce(&World)) -> i64 {
+    world.client.write(ORDERS, "lost too");
+    world.switch(SECONDARY);
+    world.until_ready(PRIMARY);
+    before(world);
+    world.clusters[SECONDARY].truncate(ORDERS.0, 0, 1);
+    3
+}
+
+#[test]
+fn an_election_that_cuts_behind_a_switch_makes_no_reader_skip() {
+    for world in both_kinds("a") {
+        let position = cut_behind_a_switch(&world, |_| {});
+
+        until_eq(|| world.client.read_from(ORDERS, position), &"lost too");
+        world.client.write(ORDERS, "b");
+        let before = world.client.numbered(ORDERS);
+        until(|| world.command("switch --to primary"));
+        assert_eq!(
+            (world.client.numbered(ORDERS), world.client.read(ORDERS)),
+            (before, "a lost too b".into())
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn nor_does_it_in_a_fleet_whose_standby_is_down() {
+    let Some(etcd) = etcd_or_skip("nor_does_it_in_a_fleet_whose_standby_is_down") else { return };
+    let mut world = World::new(2);
+    world.add_peers(&etcd);
+    world.write_copied(ORDERS, "a");
+
+    let position = cut_behind_a_switch(&world, |world| world.kill(PRIMARY));
+    world.client.write(ORDERS, "b");
+
+    until_eq(|| world.client.read_from(ORDERS, position), &"b");
+    world.revive(PRIMARY);
+    world.client.until_read(ORDERS, "a b lost too");
+}
+
+#[test]
+fn a_late_value_does_not_bring_back_a_key_whose_tombstone_has_expired() {
+    let world = World::new(2).start();
+    world.client.create(TABLE.0, 1, &[COMPACTED[0], ("delete.retention.ms", "1")]);
+    world.write_copied(TABLE, "gone=0 kept=0");
+    world.stall(SECONDARY, TABLE);
+    world.client.write(TABLE, "gone=1 kept=1 new=1");
+    world.fail_over();
+    ["gone=", "last=2"].iter().for_each(|word| _ = world.client.write(TABLE, word));
+    world.clusters[SECONDARY].compact_before(TABLE.0, i64::MAX);
+
+    world.revive(PRIMARY);
+
+    world.rely_on_primary();
+    assert_eq!(world.client.read(TABLE), "kept=0 last=2 kept=1 new=1");
+}
+
 fn keep_writing_to_the_primary(world: &World) {
     world.fail_over();
     world.client.write(ORDERS, "b");

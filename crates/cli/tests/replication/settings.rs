@@ -99,6 +99,8 @@ fn the_defaults_of_an_occupied_standby_never_reach_the_former_primary() {
     // Compaction could remove the standby's own records.
     until_eq(|| world.overrides(TABLE.0), &[FOR_EVER, "retention.ms=-1"]);
     world.until_found("blocker", "settings", "table: cleanup.policy compact, expected delete");
+    world.switch(PRIMARY);
+    assert_eq!(world.client.read(TABLE), "k=1 k=2");
 }
 
 #[test]
@@ -381,4 +383,12 @@ fn a_fleet_on_apache_kafka_copies_intent_and_no_adaptation() {
     world.append(ORDERS, "c");
     until_eq(|| world.overrides(ORDERS.0), &["min.insync.replicas=2", ""]);
     assert_eq!(world.overrides(TABLE.0)[PRIMARY], FOR_EVER);
+
+    // A record that overtakes the comparison of the settings keeps the broker's timestamp in its copy.
+    world.client.set(ORDERS.0, "message.timestamp.type", "LogAppendTime");
+    let old = Record { timestamp: 1, ..Record::now(None, Some(Bytes::from_static(b"stamped"))) };
+    world.client.produce(ORDERS, encode(&[old], Stamp::NONE), None);
+    world.until_stopped(ORDERS, "");
+    let [original, copy] = [PRIMARY, SECONDARY].map(|at| world.direct[at].timestamps(ORDERS));
+    assert!(copy.len() >= 3 && original.starts_with(&copy) && original[3] > 1, "{original:?} {copy:?}");
 }

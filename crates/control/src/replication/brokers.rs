@@ -10,9 +10,9 @@ use crate::kafka::{
 };
 use pointsman_core::{
     limits::{COPY_PARTITION_BYTES, COPY_REQUEST},
-    log::copy::Fetched,
+    log::copy::{BadBatch, Fetched, FetchedBatch},
 };
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, ops::Range, slice::from_ref};
 use tokio::time::timeout;
 
 /// How long a leader may wait for its followers: less than [`COPY_REQUEST`].
@@ -132,6 +132,17 @@ impl Brokers {
         self.admin(node.unwrap_or(-1)).await
     }
 
+    /// The leader epoch of a partition, as its leader says now. Fails if that has another topic than the topology.
+    pub(super) async fn present_epoch(&mut self, log @ (topic, index): &Log) -> Result<i32, Fault> {
+        let (side, mut admin) = self.admin(self.side.leader(log)?).await?;
+        let found = side.ask(admin.metadata(4, Some(from_ref(topic)))).await?.observation(false).topics;
+        let same = found.first().filter(|found| Some(found.id) == side.topic_id(topic));
+        let partition = same.and_then(|topic| topic.partitions.get(usize::try_from(*index).ok()?));
+        partition
+            .map(|partition| partition.epoch)
+            .ok_or_else(|| side.transient("the topic was created again"))
+    }
+
     /// The offsets of these logs. Those with an error are left out.
     pub(super) async fn offsets(&mut self, logs: &[Log]) -> BTreeMap<Log, Range<i64>> {
         let (mut led, mut found) = (BTreeMap::<i32, Vec<Log>>::new(), BTreeMap::new());
@@ -196,6 +207,24 @@ impl Brokers {
             }
         }
         Err(self.side.transient(THROTTLED))
+    }
+
+    /// Visits the batches with these offsets.
+    pub(super) async fn scan(
+        &mut self,
+        log: &Log,
+        mut offsets: Range<i64>,
+        only_committed: bool,
+        mut visit: impl FnMut(&FetchedBatch<'_>) -> Result<(), BadBatch>,
+    ) -> Result<(), Fault> {
+        while !offsets.is_empty() {
+            let fetched = self.read_on(log, offsets.start, only_committed).await?;
+            let batches = fetched.batches()?;
+            offsets.start =
+                batches.last().ok_or_else(|| self.side.transient("its records cannot be read"))?.end();
+            batches.iter().filter(|batch| batch.header.base_offset < offsets.end).try_for_each(&mut visit)?;
+        }
+        Ok(())
     }
 
     /// Reads one partition without waiting. It returns at least one batch, if there is any.

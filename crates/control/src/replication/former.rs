@@ -4,7 +4,7 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
-    link::{Change, Fault, Link, Request, Side},
+    link::{Change, Fault, Link, RETRY_STOPPED, Request, Side},
     topics::{Reach, Topics},
 };
 use crate::kafka::{CallError, Log};
@@ -17,8 +17,6 @@ use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
 use uuid::Uuid;
 
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The pause after a fault that needs an operator.
-const RETRY_STOPPED: Duration = Duration::from_secs(10);
 
 /// Copies in one direction. The active cluster is the one that lacks the records if a failback has come first.
 struct Refiller {

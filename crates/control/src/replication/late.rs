@@ -12,12 +12,12 @@ use pointsman_core::{
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
         OPEN, Rule, Span,
-        copy::{FetchedBatch, ForeignRecords, LateRecords, Owed},
+        copy::{DeletedKeys, FetchedBatch, ForeignRecords, LateRecords, Owed},
         standby::Delivered,
     },
     observe::replication::Discarded,
 };
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 use tokio::{sync::oneshot, time::timeout};
 
 /// Partitions that share one hold. Each takes two or three requests of it.
@@ -89,10 +89,48 @@ impl Deliverer {
             }
         }
         let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
-        let start = self.link.source.part(offsets.map(Ok))?.start;
+        let Range { start, end } = self.link.source.part(offsets.map(Ok))?;
         let compared = records.compared_from(self.link.log(log).open().first);
         let mut delivery = Delivery { log: log.clone(), compared, records, start, order };
-        self.compare(&mut delivery).await.map(|()| delivery)
+        self.compare(&mut delivery).await?;
+        if let Some(history) = order.history.filter(|_| delivery.records.count() > 0) {
+            self.drop_deleted(&mut delivery, history, end).await?;
+        }
+        Ok(delivery)
+    }
+
+    /// Reads both logs in full: the standby's from the offset `history` on, and the active cluster's up to `end`.
+    async fn drop_deleted(&mut self, delivery: &mut Delivery, history: i64, end: i64) -> Result<(), Fault> {
+        let Delivery { log: key, records, start, order, .. } = delivery;
+        let (log, mut deleted) = (self.link.log(key), DeletedKeys::default());
+        // Values before the start of the log may have expired.
+        let shared = log.rest_from(0, |_| *start).first..order.place.first;
+        for place in log.places(self.link.target.id).map(|places| places.within(shared)).unwrap_or_default() {
+            let offsets = place.real.max(history)..place.end;
+            self.standby
+                .scan(key, offsets.clone(), true, |batch| {
+                    deleted.note_former(batch, &offsets, |key| records.has_key(key))
+                })
+                .await?;
+        }
+        for span in log.spans() {
+            let offsets = span.real.max(*start)..span.end.min(end);
+            if !deleted.is_empty() {
+                self.active
+                    .scan(key, offsets.clone(), false, |batch| deleted.note_present(batch, &offsets))
+                    .await?;
+            }
+        }
+        records.drop_keys(&deleted);
+        if let count @ 1.. = records.count() {
+            tracing::warn!(
+                cluster = &*self.link.target.cluster.name,
+                topic = &*key.0,
+                partition = key.1,
+                "{count} late records are older than delete.retention.ms; if one has a new key that was deleted since, delete it again"
+            );
+        }
+        Ok(())
     }
 
     /// Compares up to the end that the active cluster has now.
@@ -131,16 +169,10 @@ impl Deliverer {
 
     /// Compares with a later span of a scattered log, and returns the number behind it.
     async fn compare_on_standby(&self, delivery: &mut Delivery, span: Span) -> Result<i64, Fault> {
-        let (mut holder, mut offset) = (Brokers::new(&self.link.side(span.cluster)?), span.real);
-        while offset < span.end {
-            let fetched = holder.read_on(&delivery.log, offset, true).await?;
-            let batches = fetched.batches()?;
-            offset = batches.last().ok_or_else(|| holder.side.transient("its records cannot be read"))?.end();
-            batches
-                .iter()
-                .filter(|batch| batch.header.base_offset < span.end)
-                .try_for_each(|batch| delivery.records.compare(batch, &span))?;
-        }
+        let mut holder = Brokers::new(&self.link.side(span.cluster)?);
+        holder
+            .scan(&delivery.log, span.real..span.end, true, |batch| delivery.records.compare(batch, &span))
+            .await?;
         delivery.compared = span.number(span.end);
         Ok(delivery.compared)
     }

@@ -132,6 +132,8 @@ impl View {
 pub(crate) enum Request {
     /// The reply follows when the changes are stored.
     Change(Vec<Change>, oneshot::Sender<()>),
+    /// The copier repeats them until the logs have changed.
+    Cuts(Vec<Cut>),
     /// Decided while this cluster was active. The reply follows when all of them are stored.
     Ledgers(ClusterId, Vec<LedgerChange>, oneshot::Sender<()>),
     /// The reply follows when no Produce is in flight.
@@ -191,6 +193,16 @@ pub(crate) struct Change {
     /// The offsets of the standby that its spans keep.
     pub(crate) kept: std::ops::Range<i64>,
     pub(crate) after: Option<Places>,
+}
+
+/// See [`log::Log::after_cut`].
+#[derive(Debug)]
+pub(crate) struct Cut {
+    pub(crate) log: Log,
+    /// The cut is void if the log has another open span by now.
+    pub(crate) open: Span,
+    pub(crate) copied: i64,
+    pub(crate) kept: std::ops::Range<i64>,
 }
 
 /// A new ledger of a topic's settings.

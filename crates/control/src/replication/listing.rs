@@ -1,4 +1,4 @@
-//! The topics of the active cluster at a planned switch. Only another instance may know the newest ones, or none at all.
+//! The topics of the active cluster at a planned switch. Only another instance may know of new and deleted ones, or none at all.
 
 use super::{
     brokers::Brokers,
@@ -6,7 +6,7 @@ use super::{
     link::{Fault, Link, RETRY},
 };
 use pointsman_core::{cluster::topology::Topic, limits::ENDS_WAIT};
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 /// [`lag::caught_up`] for all topics that exist now. Clients are waiting, so these are listed while the known ones catch up.
@@ -35,13 +35,22 @@ async fn list(link: &Link) -> Vec<Topic> {
     loop {
         for node in link.source.nodes() {
             match timeout(deadline, ask(link, &mut brokers, node)).await {
-                Ok(Ok(topics)) => return topics,
+                Ok(Ok(topics)) if has_all_copied(link, &topics) => return topics,
+                // Either that broker lags behind, or the switch has to learn of a deletion.
+                Ok(Ok(_)) => (link.source.look_up)(&[]),
                 Ok(Err(fault)) => tracing::debug!(?fault, "the topics are listed again"),
                 Err(_) => deadline *= 2,
             }
         }
         sleep(RETRY).await;
     }
+}
+
+/// Whether a list has each topic with a log that the topology has.
+fn has_all_copied(link: &Link, listed: &[Topic]) -> bool {
+    let (names, known) =
+        (BTreeSet::from_iter(listed.iter().map(|topic| &topic.name)), link.source.cluster.topology.load());
+    link.view().logs.iter().all(|(topic, _)| names.contains(topic) || !known.topics.contains_key(topic))
 }
 
 async fn ask(link: &Link, brokers: &mut Brokers, node: i32) -> Result<Vec<Topic>, Fault> {

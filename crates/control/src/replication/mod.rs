@@ -6,6 +6,7 @@
 //! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `commits.rs` | copies committed offsets |
+//! | `cuts.rs` | finds logs that an unclean election has cut before their open span |
 //! | `deletions.rs` | repeats the deletions of clients |
 //! | `former.rs` | copies what migrated topics have left on the chain to a cluster that lacks it |
 //! | `listing.rs` | finds the newest topics at a planned switch |
@@ -18,6 +19,7 @@
 
 mod brokers;
 mod commits;
+mod cuts;
 mod deletions;
 mod ends;
 mod former;
@@ -37,7 +39,7 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use lane::RUN_ENDED;
-pub(crate) use link::{Around, Change, CommitNews, Hold, LedgerChange, Request, Side, View, Vote};
+pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Request, Side, View, Vote};
 pub(crate) use share::Share;
 
 use crate::kafka::Log;
@@ -68,6 +70,7 @@ impl Copier {
         tasks.spawn(Box::pin(survey::run(link.clone(), lane::Lanes::new(staging.clone()))));
         tasks.spawn(Box::pin(late::run(link.clone())));
         tasks.spawn(Box::pin(commits::run(link.clone())));
+        tasks.spawn(Box::pin(cuts::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(Box::pin(former::run(link.clone())));
         tasks.spawn(Box::pin(verify::audit::run(link.clone())));
@@ -104,7 +107,10 @@ impl Copier {
         match why {
             _ if standby != self.0.target.id => {}
             Some(why) => self.0.note_stop(log, why),
-            None => self.0.take_over(log),
+            None => {
+                (self.0.source.look_up)(std::slice::from_ref(&log.0));
+                self.0.take_over(log);
+            }
         }
     }
 

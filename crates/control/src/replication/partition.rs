@@ -28,10 +28,19 @@ pub(super) struct Partition {
     pub(super) order: Option<Box<Order>>,
     /// A leader epoch that a lane has met before the topology had it.
     pub(super) seen_epoch: Option<i32>,
+    pub(super) uncut: Option<Uncut>,
     /// Until when the leader works on it in the place of another instance.
     pub(super) taken_until: Now,
     /// The largest batch that its topic takes, once a lane has had it.
     pub(super) batch_bytes: Option<usize>,
+}
+
+/// The last leader on the active cluster that had all offsets before the open span.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Uncut {
+    /// The first number of that span.
+    pub(super) first: i64,
+    pub(super) epoch: i32,
 }
 
 /// The task that works on a partition.
@@ -52,6 +61,8 @@ pub(super) struct Order {
     pub(super) place: Span,
     pub(super) tail: Option<ForeignTail>,
     pub(super) is_table: bool,
+    /// Where the standby's log begins, if the active cluster may have removed tombstones since the switch.
+    pub(super) history: Option<i64>,
     /// When clients left the standby.
     pub(super) left_ms: Option<i64>,
     /// The largest batch that the topic takes.

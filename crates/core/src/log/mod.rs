@@ -33,6 +33,7 @@ mod copies;
 pub mod copy;
 mod corrections;
 mod count;
+mod cut;
 mod deletions;
 mod dropped;
 mod entry;

@@ -43,6 +43,8 @@ pub enum Rule {
     Direct,
     /// The end of a copy is compared with the active cluster before it goes on.
     Comparison,
+    /// A log that the active cluster has cut before its open span gets a new one.
+    Cut,
     /// A standby gets records again that it has deleted too early.
     History,
     /// Aborted records are not copied.
@@ -93,7 +95,7 @@ static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 41] = [
+    pub const ALL: [(&str, Self); 42] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -113,6 +115,7 @@ impl Rule {
         ("stray", Self::Stray),
         ("direct", Self::Direct),
         ("comparison", Self::Comparison),
+        ("cut", Self::Cut),
         ("history", Self::History),
         ("committed", Self::Committed),
         ("gap", Self::Gap),

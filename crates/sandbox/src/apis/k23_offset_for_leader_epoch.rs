@@ -21,12 +21,9 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 
 fn partition(call: &Call<'_>, world: &mut World, topic: &str, asked: &Struct) -> Struct {
     let index = asked.i32("Partition");
-    let found = world.led(call.broker, topic, index, asked.i32("CurrentLeaderEpoch")).map(|led| {
-        let log = world.log(call.broker, led.key);
-        let (epoch, end) = log.end_of_epoch(asked.i32("LeaderEpoch"));
-        // A client is not told of what is not committed.
-        (epoch, end.min(log.high_watermark.max(log.start())))
-    });
+    let found = world
+        .led(call.broker, topic, index, asked.i32("CurrentLeaderEpoch"))
+        .map(|led| world.log(call.broker, led.key).end_of_epoch(asked.i32("LeaderEpoch")));
     let (code, (epoch, end)) = match found {
         Ok((epoch, end)) => (NONE, (epoch, end)),
         Err(code) => (code, (-1, -1)),

@@ -119,7 +119,7 @@ impl Play {
             Change::UncleanElection(At::Standby) => (Event::StandbyDamage, self.truncate_standby()),
             Change::UncleanElection(_) => (Event::UncleanElection, self.truncate_active()),
             Change::DeepElection => (
-                Event::UncleanElection,
+                Event::DeepElection,
                 self.stage.active(0).map(|active| self.elect(active, &self.orders, &[2, 2])),
             ),
             Change::Quota(at, time) => (Event::Quota, self.throttle(at, time)),
@@ -295,7 +295,7 @@ impl Play {
 
     /// It spares transactions, because Kafka itself breaks those that lose a record or a marker.
     ///
-    /// Older records are left to the case `unclean-election-behind-a-failover`.
+    /// Older records are left to [`Change::DeepElection`].
     fn truncate_active(&mut self) -> Result<(), String> {
         let (cluster, topics) = (self.target(At::Active)?.cluster, self.followed.clone());
         let before = Vec::from_iter(topics.iter().map(|topic| self.offsets(cluster, topic)));

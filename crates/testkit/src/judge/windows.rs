@@ -62,7 +62,7 @@ impl Evidence<'_> {
         let met = || self.topic.incidents.iter().filter(|incident| incident.meets(&flight, self.day.delay));
         let resends = met().flat_map(|incident| incident.promise().effects()).filter(|effect| match effect {
             _ if write.transaction.is_some() => false,
-            Effect::Resent => true,
+            Effect::Resent | Effect::Renumbered => true,
             Effect::ResentWith(events) => met().any(|other| events.contains(&other.event)),
             _ => false,
         });

@@ -1,6 +1,6 @@
-//! Requests for the offsets of logs (ListOffsets).
+//! Requests for the offsets of logs (ListOffsets, OffsetForLeaderEpoch).
 
-use super::{Admin, TOPICS, check_complete};
+use super::{Admin, Layout, TOPICS, check, check_complete};
 use crate::kafka::{CallError, Log};
 use pointsman_core::support::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
 use pointsman_wire::{ApiKey, Struct};
@@ -35,7 +35,36 @@ pub(crate) struct Offsets {
     pub(crate) refused: usize,
 }
 
+/// Two leader epochs of a partition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Epochs {
+    /// The one whose end is asked for.
+    pub(crate) wanted: i32,
+    /// A leader with another one refuses.
+    pub(crate) current: i32,
+}
+
 impl Admin<'_> {
+    /// The offset at which an epoch of each log ends, or −1. The partitions of a topic must be adjacent.
+    pub(crate) async fn epoch_ends(
+        &mut self,
+        logs: &[(Log, Epochs)],
+    ) -> Result<BTreeMap<Log, Result<i64, CallError>>, CallError> {
+        const LAYOUT: Layout = Layout(["Topics", "Topic", "Partitions", "Partition"]);
+        // Consumers may ask from version 3 on.
+        let (key, versions) = (ApiKey::OFFSET_FOR_LEADER_EPOCH, 3..=4);
+        if !self.offers(key, versions.clone()) {
+            return Ok(logs.iter().map(|(log, _)| (log.clone(), Ok(-1))).collect());
+        }
+        let entries = logs.iter().map(|(log, epochs)| {
+            (log, Struct::new().with("LeaderEpoch", epochs.wanted).with("CurrentLeaderEpoch", epochs.current))
+        });
+        let answer = self
+            .send(key, versions, LAYOUT.request(entries).with("ReplicaId", Reader::Consumer as i32))
+            .await?;
+        Ok(LAYOUT.read(&answer, |partition| check(key, partition).map(|()| partition.int("EndOffset"))))
+    }
+
     /// The first record of each log at or after its time. Fails if one has an error. The partitions of a topic must be adjacent.
     pub(crate) async fn find(
         &mut self,

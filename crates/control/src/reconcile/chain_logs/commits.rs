@@ -71,7 +71,7 @@ impl ChainLogs {
     }
 
     /// Whether a move has taken the topics, and will replace them.
-    fn has_topics_of_move(&self) -> bool {
+    pub(super) fn has_topics_of_move(&self) -> bool {
         self.moving.is_some_and(|moving| moving.step() >= Step::Measure)
     }
 }

@@ -105,36 +105,16 @@ impl ChainLogs {
     pub(in super::super) fn compare_orphans(&mut self, clusters: &[ClusterMonitor], generation: u64) -> bool {
         let Some(home) = self.steady_home() else { return false };
         let members = BTreeMap::from_iter(self.members(clusters));
-        let has_copy = |topic: &str, by: ClusterId| {
-            members.iter().any(|(id, cluster)| {
-                *id != by && lists(cluster, topic) != Some(false) && !self.topics.awaits_deletion(*id, topic)
-            })
-        };
         let is_listed =
             |topic: &str, on: ClusterId| members.get(&on).map_or(Some(true), |cluster| lists(cluster, topic));
-        let decided = self
-            .topics
-            .orphans()
-            .filter(|(topic, by)| is_listed(topic, *by) == Some(true) || !has_copy(topic, *by));
+        let decided = self.topics.orphans().filter(|(topic, by)| {
+            is_listed(topic, *by) == Some(true) || !self.has_copy(topic, *by, &members)
+        });
         let decided = Vec::from_iter(decided.filter_map(|(topic, by)| {
             let is_back = by == home && is_listed(topic, home) == Some(true);
             Some((topic.clone(), is_back && self.is_new_topic(topic, home, &members)?))
         }));
-        let is_copied = |topic: &str| {
-            let logs = self.logs.of(topic).unwrap_or_default();
-            members.iter().any(|(id, cluster)| {
-                cluster.shared.topology.load().topics.contains_key(topic)
-                    && logs.iter().any(|log| log.places(*id).is_some())
-            })
-        };
-        let found = self.copiers.lacking.get(&home).into_iter().flatten().filter(|topic| {
-            is_copied(topic)
-                && self.topics.orphaned_by(topic).is_none()
-                && !self.logs.has_left(topic)
-                && is_listed(topic, home) == Some(false)
-                && has_copy(topic, home)
-        });
-        let found = Vec::from_iter(found.cloned());
+        let found = self.new_orphans(clusters, home, self.copiers.lacking.get(&home).into_iter().flatten());
         for topic in &found {
             tracing::info!(
                 cluster = &*self.name(home),
@@ -154,6 +134,43 @@ impl ChainLogs {
             }
         }
         !found.is_empty() || !decided.is_empty()
+    }
+
+    /// The orphans among the topics that the active cluster is `lacking`, unless they are known.
+    pub(in super::super) fn new_orphans<'a>(
+        &self,
+        clusters: &[ClusterMonitor],
+        home: ClusterId,
+        lacking: impl Iterator<Item = &'a Arc<str>>,
+    ) -> Vec<Arc<str>> {
+        let members = BTreeMap::from_iter(self.members(clusters));
+        let is_copied = |topic: &str| {
+            let logs = self.logs.of(topic).unwrap_or_default();
+            members.iter().any(|(id, cluster)| {
+                cluster.shared.topology.load().topics.contains_key(topic)
+                    && logs.iter().any(|log| log.places(*id).is_some())
+            })
+        };
+        let found = lacking.filter(|topic| {
+            is_copied(topic)
+                && self.topics.orphaned_by(topic).is_none()
+                && !self.logs.has_left(topic)
+                && members.get(&home).is_some_and(|active| lists(active, topic) == Some(false))
+                && self.has_copy(topic, home, &members)
+        });
+        found.cloned().collect()
+    }
+
+    /// Whether another cluster than this one may have a topic, and will keep it.
+    fn has_copy(
+        &self,
+        topic: &str,
+        beside: ClusterId,
+        members: &BTreeMap<ClusterId, &ClusterMonitor>,
+    ) -> bool {
+        members.iter().any(|(id, cluster)| {
+            *id != beside && lists(cluster, topic) != Some(false) && !self.topics.awaits_deletion(*id, topic)
+        })
     }
 
     /// Whether the active cluster has another topic than an orphan, where no id says so. It may only have hidden that one. `None`: its ends are not

@@ -1,7 +1,7 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{Change, CopiedEnds, Copier, Hold, LedgerChange, View};
+use crate::replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, View};
 use pointsman_core::{
     Now,
     failover::moves::Step,
@@ -149,6 +149,32 @@ impl ChainLogs {
         // The ids of these topics have to be stored with their places.
         self.compared.clear();
         has_changed
+    }
+
+    /// Gives cut logs a new span, and returns whether there were any. `generation`: the next one.
+    pub(in super::super) fn take_cuts(&mut self, cuts: &[Cut], seconds: u32, generation: u64) -> bool {
+        let has_changed = !self.has_topics_of_move()
+            && cuts.iter().filter_map(|cut| self.take_cut(cut, seconds)).count() > 0;
+        if has_changed {
+            self.has_switched = true;
+            self.set_version(generation);
+        }
+        has_changed
+    }
+
+    fn take_cut(
+        &mut self,
+        Cut { log: (topic, partition), open, copied, kept }: &Cut,
+        seconds: u32,
+    ) -> Option<()> {
+        let mut logs = self.logs.of(topic)?.to_vec();
+        let log = logs.get_mut(usize::try_from(*partition).ok()?).filter(|log| log.open() == open)?;
+        *log = log.after_cut(kept, *copied, seconds)?;
+        tracing::warn!(cluster = &*self.name(open.cluster), %topic, partition,
+"the active cluster has lost its records from offset {} on, as in an unclean election; offsets jump as at a failover", kept.end);
+        log.all_places().iter().for_each(|places| self.sync.note_emptied(places.cluster, topic));
+        self.logs.set(topic.clone(), logs.into());
+        Some(())
     }
 
     /// Takes the ledgers that still fit, and returns their number.

@@ -230,6 +230,12 @@ impl Reconciler {
                 }
                 logs.change_places(&changes).then_some(reply)
             }
+            Request::Cuts(cuts) => {
+                if logs.take_cuts(&cuts, super::plan::seconds(), self.generation + 1) {
+                    self.decide();
+                }
+                return;
+            }
             Request::Commits(news) => {
                 if logs.take_commit_news(&news) {
                     self.decide();

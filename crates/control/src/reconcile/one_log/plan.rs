@@ -37,14 +37,14 @@ impl Plan {
     ) -> Option<Self> {
         let (before, to) = (logs.clusters()?, logs.id(to)?);
         let (is_replicated, machine, chain) = (chain.is_replicated(), &chain.machine, &chain.clusters);
-        let seconds = (Clock::unix_ms() / 1000).saturating_sub(FIXED_DAY);
+
         let mut switch = ChainSwitch {
             generation,
             from: before.home,
             to,
             is_replicated,
             in_doubt: logs.in_doubt.clone(),
-            seconds: u32::try_from(seconds).unwrap_or(u32::MAX),
+            seconds: seconds(),
             ..ChainSwitch::default()
         };
         let (mut after, mut returned) = (before.clone(), Vec::new());
@@ -57,6 +57,16 @@ impl Plan {
             if id == before.home {
                 switch.topics = cluster.has_topics.then(|| logs.with_grown(id, topics(cluster)));
                 switch.polled = ends.clone();
+            }
+            if id == before.home
+                && id != to
+                && logs.copiers.views.is_some()
+                && cluster.health.verdict().quorum()
+            {
+                // Afterwards nothing would tell them from copies that a standby has lost.
+                for topic in logs.new_orphans(clusters, id, deleted(logs, id, cluster).iter()) {
+                    known.set_orphan(&topic, Some(id));
+                }
             }
             if id == to {
                 switch.likely = topics(cluster);
@@ -97,6 +107,11 @@ impl Plan {
             logs.logs().iter().map(|(topic, _)| topic).filter(|topic| !exists(topic)).cloned().collect();
         Some(Self { switch, clusters: after, returned, gone, topics: known })
     }
+}
+
+/// The present as [`ChainSwitch::seconds`].
+pub(super) fn seconds() -> u32 {
+    u32::try_from((Clock::unix_ms() / 1000).saturating_sub(FIXED_DAY)).unwrap_or(u32::MAX)
 }
 
 /// Tells a switch which topics are compacted.

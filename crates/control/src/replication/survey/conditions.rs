@@ -1,12 +1,12 @@
 //! The preconditions that the machine asks for. Each error says why one does not hold.
 
 use super::{Survey, questions::Subject};
-use crate::replication::{commits, link::Fault};
+use crate::replication::{commits, cuts, link::Fault};
 use pointsman_core::log::{
     Log, OPEN,
     standby::{Condition, Facts},
 };
-use std::{slice::from_ref, sync::Arc};
+use std::sync::Arc;
 
 impl Survey {
     pub(super) async fn confirm(&mut self, subject: &mut Subject, condition: Condition) -> Result<(), Fault> {
@@ -27,14 +27,11 @@ impl Survey {
 
     /// The leaders are asked, because the topology may be older than their records.
     async fn check_identity(&mut self, Subject { key, .. }: &Subject) -> Result<(), Fault> {
-        for brokers in [&mut self.source, &mut self.target] {
-            let (side, mut admin) = brokers.admin(brokers.side.leader(key)?).await?;
-            let found = side.ask(admin.metadata(4, Some(from_ref(&key.0)))).await?.observation(false).topics;
-            if found.first().map(|topic| topic.id) != side.topic_id(&key.0) {
-                return Err(side.transient("the topic was created again"));
-            }
+        let epoch = self.source.present_epoch(key).await?;
+        if cuts::is_pending(&self.link, key, epoch) {
+            return Err(self.link.source.transient("the log of its new leader is being checked"));
         }
-        Ok(())
+        self.target.present_epoch(key).await.map(drop)
     }
 
     /// Whether the standby has records of a former topic of this name. It is asked, because its polled ends may be older than those.

@@ -5,15 +5,17 @@ use crate::replication::{
     lane::{Checked, Copying, FIRST_IDLE_AFTER},
     link::{Change, Fault, Link, Request, Vote},
     partition::{Order, Owner},
+    topics::Settings,
 };
 use pointsman_core::{
     Now,
     log::{
         OPEN, Places, Span,
         copy::{Cursor, Packing},
-        standby::{Cause, Halt, Step},
+        standby::{Cause, Facts, Halt, Step},
     },
 };
+use std::time::Duration;
 
 /// Attempts after which an open transaction needs an operator: 90 s, which outlasts the default `transaction.timeout.ms`.
 const OPEN_ATTEMPTS: u32 = 50;
@@ -49,13 +51,17 @@ impl Survey {
                 }));
             }
             Step::Deliver { place, tail, is_table } => {
-                let batch_bytes = self.configure(&key.0, self.begun).await?.batch_bytes;
+                let Settings { batch_bytes, tombstones, .. } = self.configure(&key.0, self.begun).await?;
+                let may_be_deleted = tail.is_none()
+                    && place.cluster == facts.standby
+                    && tombstones.is_some_and(|kept| has_outlasted(&link, facts, kept));
                 let is_last = (place.cluster, place.end) == (facts.standby, facts.target.end);
                 let log_end = is_last.then(|| facts.log.open().number(facts.source.end));
                 let order = Some(Box::new(Order {
                     place,
                     tail,
                     is_table,
+                    history: may_be_deleted.then_some(facts.target.start),
                     left_ms: facts.left_ms,
                     batch_bytes,
                     log_end,
@@ -100,6 +106,13 @@ impl Survey {
     }
 }
 
+/// Whether the active cluster has all of a log, and has gone on without the standby's tail for so long.
+fn has_outlasted(link: &Link, facts: &Facts, time: Duration) -> bool {
+    let left_ms = facts.left_ms.or_else(|| link.view().left_ms.iter().map(|(_, ms)| ms.cast_signed()).min());
+    facts.log.spans().iter().all(|span| span.cluster == facts.active)
+        && left_ms.is_none_or(|ms| Duration::from_millis(facts.now_ms.abs_diff(ms)) >= time)
+}
+
 /// An alarm stands while the work goes on, and ends only with a step that no longer finds its cause.
 fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
     let Some((before, failures)) =
@@ -110,7 +123,9 @@ fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
     let cluster = &*link.target.cluster.name;
     let alarm = match step {
         Step::Halt(halt @ Halt::DirectWriter) => Some(halt.to_string()),
-        Step::Halt(halt @ (Halt::OpenTransaction(_) | Halt::Undecided)) if failures > OPEN_ATTEMPTS => {
+        Step::Halt(halt @ (Halt::OpenTransaction(_) | Halt::Undecided | Halt::Cut))
+            if failures > OPEN_ATTEMPTS =>
+        {
             Some(halt.to_string())
         }
         Step::Copy { lacks: Some(numbers), .. } => Some(format!(
@@ -152,7 +167,9 @@ fn fault(link: &Link, subject: &Subject, halt: Halt) -> Fault {
         Halt::Excluded | Halt::SetsTimestamps | Halt::Stranger | Halt::Unrelated => {
             Fault::Lasting(halt.to_string())
         }
-        Halt::OpenTransaction(_) | Halt::Undecided | Halt::DirectWriter => Fault::Transient(halt.to_string()),
+        Halt::OpenTransaction(_) | Halt::Undecided | Halt::Cut | Halt::DirectWriter => {
+            Fault::Transient(halt.to_string())
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 //! The active cluster's log is the only memory of this. It is read from the failover on, and shows what is still due.
 
 use super::{
-    Run,
+    DeletedKeys, Run,
     fetched::{BadBatch, FetchedBatch},
     fillers::is_filler,
     pack::Merger,
@@ -11,12 +11,11 @@ use super::{
 };
 use crate::{
     limits::COPY_LATE_BYTES,
-    log::{Rule, Span},
+    log::{OPEN, Rule, Span},
 };
 use bytes::Bytes;
-use pointsman_wire::codec::Codec;
-use pointsman_wire::record::Record;
-use std::collections::BTreeMap;
+use pointsman_wire::{codec::Codec, crc::crc32c, record::Record};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How far the clock of a producer may be ahead.
 pub(super) const SKEW_MS: i64 = 5_000;
@@ -64,6 +63,9 @@ pub trait Owed: Send + Sync {
     /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
     fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch>;
 
+    /// The records with these keys are no longer due.
+    fn drop_keys(&mut self, _: &DeletedKeys) {}
+
     /// Who has written them.
     fn writer(&self) -> Writer {
         Writer::Unknown
@@ -106,6 +108,11 @@ pub struct LateRecords {
     delivered: i64,
     /// A record with a later timestamp was written directly, so it can be newer than one in the log.
     direct_ms: i64,
+    /// Those that were deliveries themselves, by timestamp and checksum. A failover back can bring their originals into the log.
+    repeats: BTreeMap<(i64, u32), VecDeque<usize>>,
+    /// The numbers of those that it has brought.
+    returned: BTreeSet<i64>,
+    has_deleted_keys: bool,
 }
 
 #[derive(Debug)]
@@ -133,6 +140,9 @@ impl LateRecords {
             keys: is_table.then(BTreeMap::new),
             delivered: place.first,
             direct_ms: i64::MAX,
+            repeats: BTreeMap::new(),
+            returned: BTreeSet::new(),
+            has_deleted_keys: false,
         }
     }
 
@@ -148,6 +158,17 @@ impl LateRecords {
         if let Some(late) = next.filter(|late| late.is(record)) {
             self.delivered = late.number + 1;
         }
+    }
+
+    /// Takes a batch of a closed span.
+    fn note_originals(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
+        batch.each(|record| {
+            let equal = self.repeats.get_mut(&(record.timestamp, crc32c(record.content)));
+            let equal = equal.filter(|_| (span.real..span.end).contains(&record.offset));
+            let found = equal.and_then(|all| all.pop_front_if(|at| self.records[*at].is(record)));
+            self.returned.extend(found.map(|at| self.records[at].number));
+            Ok(())
+        })
     }
 
     /// A record that was late itself is as old as its `former` number.
@@ -170,10 +191,11 @@ impl LateRecords {
     }
 
     fn due(&self) -> Vec<&Late> {
-        let last: Option<std::collections::BTreeSet<i64>> =
-            self.keys.as_ref().map(|keys| keys.values().copied().collect());
+        let last: Option<BTreeSet<i64>> = self.keys.as_ref().map(|keys| keys.values().copied().collect());
         let is_due = |late: &&Late| {
-            late.number >= self.delivered && last.as_ref().is_none_or(|last| last.contains(&late.number))
+            late.number >= self.delivered
+                && !self.returned.contains(&late.number)
+                && last.as_ref().is_none_or(|last| last.contains(&late.number))
         };
         self.records.iter().filter(is_due).collect()
     }
@@ -199,9 +221,18 @@ impl Owed for LateRecords {
             return Ok(());
         }
         let codec = batch.codec()?;
+        let is_repeat = self.keys.is_none()
+            && Run::is_of_copier(batch.header.producer_id)
+            && Run::of(&batch.header).is_none();
         batch.each(|record| {
             if (next..self.place.end).contains(&record.offset) && !is_filler(record) {
                 let number = self.place.number(record.offset);
+                if is_repeat {
+                    self.repeats
+                        .entry((record.timestamp, crc32c(record.content)))
+                        .or_default()
+                        .push_back(self.records.len());
+                }
                 self.records.push(Late {
                     number,
                     timestamp: record.timestamp,
@@ -217,7 +248,10 @@ impl Owed for LateRecords {
         })
     }
 
-    fn compare(&mut self, batch: &FetchedBatch<'_>, _: &Span) -> Result<(), BadBatch> {
+    fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
+        if batch.is_committed && span.end != OPEN && !self.repeats.is_empty() {
+            self.note_originals(batch, span)?;
+        }
         let former = run::late_end(&batch.header);
         let own = former.filter(|end| *end <= self.place.number(self.place.end));
         self.delivered = self.delivered.max(own.unwrap_or(0));
@@ -253,6 +287,15 @@ impl Owed for LateRecords {
 
     fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch> {
         batches(&self.due(), batch_bytes, run::late)
+    }
+
+    fn drop_keys(&mut self, deleted: &DeletedKeys) {
+        self.keys.iter_mut().for_each(|keys| keys.retain(|key, _| !deleted.0.contains(key)));
+        self.has_deleted_keys |= !deleted.is_empty();
+    }
+
+    fn has_unmatched_keys(&self) -> bool {
+        self.has_deleted_keys
     }
 }
 

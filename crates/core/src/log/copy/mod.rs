@@ -1,5 +1,6 @@
 //! The batches of a copy: see `docs/decisions/0037-replication.md`. Nothing here sends a request.
 
+mod deleted;
 mod fetched;
 mod fillers;
 mod foreign;
@@ -9,6 +10,7 @@ mod run;
 #[cfg(test)]
 mod tests;
 
+pub use deleted::DeletedKeys;
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
 pub(crate) use fillers::shown_before;
 pub use fillers::{is_filler, without_fillers};

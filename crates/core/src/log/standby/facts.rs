@@ -76,7 +76,7 @@ pub enum Question {
 pub enum Condition {
     /// [`Answers::policy`] was read after the offsets.
     CurrentPolicy,
-    /// Neither leader has another topic of this name by now. Requests name topics by name.
+    /// Neither leader has another topic of this name by now, and the log needs no [new span](Log::after_cut). Requests name topics by name.
     SameTopic,
     /// No other partition on the standby has records of a former topic of this name.
     NoFormerTopic,

@@ -15,7 +15,9 @@ impl Facts {
         // New records there get numbers that others have had, or none.
         let is_open_span_cut =
             self.log.open().cluster == self.active && self.source.end < self.log.open().real;
-        if is_open_span_cut {
+        if is_open_span_cut && self.has_ids {
+            return Ok(Step::Halt(Halt::Cut));
+        } else if is_open_span_cut {
             return self.confirm(Condition::SameTopic).map(|()| self.give_up(Halt::Unrelated));
         } else if let Some(step) = self.repair(places, end)? {
             return Ok(step);

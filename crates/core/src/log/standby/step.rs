@@ -93,6 +93,9 @@ pub enum Halt {
     /// So much differs that it may be another log.
     #[error("the active cluster has lost records: save the standby's records, and delete the topic there")]
     Unrelated,
+    /// Until the log has [a new span](crate::log::Log::after_cut).
+    #[error("the active cluster has lost records from before the last switch")]
+    Cut,
     /// With the standby's last stable offset.
     #[error(
         "a transaction is still open at the standby's offset {0}: if it does not time out, abort it with kafka-transactions.sh"

@@ -77,6 +77,8 @@ pub enum Event {
     LostTail,
     /// The active cluster elects a leader that lacks the end of the log.
     UncleanElection,
+    /// The same, and it lacks records from before the last switch.
+    DeepElection,
     /// A producer bypasses Pointsman.
     DirectWrite,
     /// A cluster throttles all Fetch requests.
@@ -102,6 +104,8 @@ pub enum Effect {
     TruncatedAgain,
     /// Another record gets the offset of a truncated one.
     OffsetsAgain,
+    /// A record that is written before Pointsman has noticed the event gets a second offset.
+    Renumbered,
     /// Truncated records come after newer ones.
     TruncatedLate,
     /// Records that were written to a standby come when their producer has paused.

@@ -48,6 +48,7 @@ impl Promise {
             | Event::StandbyDamage
             | Event::LostTail
             | Event::UncleanElection
+            | Event::DeepElection
             | Event::DirectWrite
             | Event::Quota => HEADINGS[3],
             _ => HEADINGS[2],
@@ -109,6 +110,7 @@ impl Event {
             Self::StandbyDamage => "a standby loses records by a request, its settings or an election",
             Self::LostTail => "a cluster returns without the tail of a log",
             Self::UncleanElection => "the active cluster has an unclean leader election",
+            Self::DeepElection => "such an election truncates records from before the last switch",
             Self::DirectWrite => "a producer bypasses Pointsman",
             Self::Quota => "a fetch quota is used up",
         }
@@ -156,6 +158,7 @@ impl Effect {
             Self::CopiedAgain => "second copies, until they are made again",
             Self::TruncatedAgain => "truncated records that were read",
             Self::OffsetsAgain => "their offsets, with other records",
+            Self::Renumbered => "records of the next 4 s, at new offsets",
             Self::TruncatedLate => "truncated records come late",
             Self::DirectLate => "its records on a standby come when it pauses",
             Self::SynchronousPause(seconds) => return format!("{seconds} s with `synchronous`"),

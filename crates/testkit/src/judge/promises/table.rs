@@ -38,6 +38,15 @@ const FAILOVER: Promise = Promise {
 /// A synchronous standby that cannot follow leaves after its `timeout`.
 const OUT_OF_SYNC: Effect = SynchronousPause(5);
 
+const ELECTION: Promise = Promise {
+    event: Event::UncleanElection,
+    lost: &[Released("truncated records without a copy"), CopiedAgain],
+    repeated: &[TruncatedAgain, OffsetsAgain],
+    reordered: &[TruncatedLate],
+    paused: &[Pause(2), OUT_OF_SYNC],
+    ..NOTHING
+};
+
 /// The first row that fits counts.
 pub(super) const ROWS: &[Promise] = &[
     Promise { modes: &[Synchronous, Asynchronous, FirstCopy, OneLog], ..SWITCH },
@@ -158,14 +167,8 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Deletion, lost: &[Released("what was deleted")], ..NOTHING },
     Promise { event: Event::StandbyDamage, lost: &[CopiedAgain], paused: &[OUT_OF_SYNC], ..NOTHING },
     Promise { event: Event::LostTail, lost: &[Released("its uncopied records"), CopiedAgain], ..NOTHING },
-    Promise {
-        event: Event::UncleanElection,
-        lost: &[Released("truncated records without a copy"), CopiedAgain],
-        repeated: &[TruncatedAgain, OffsetsAgain],
-        reordered: &[TruncatedLate],
-        paused: &[Pause(2), OUT_OF_SYNC],
-        ..NOTHING
-    },
+    ELECTION,
+    Promise { event: Event::DeepElection, repeated: &[TruncatedAgain, OffsetsAgain, Renumbered], ..ELECTION },
     Promise {
         event: Event::DirectWrite,
         reordered: &[DirectLate],

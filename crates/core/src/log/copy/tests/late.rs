@@ -150,3 +150,17 @@ fn records_that_two_standbys_have_come_once_whichever_returns_first() {
         assert_eq!(keys(&active), b"abc", "{tails:?}");
     }
 }
+
+#[test]
+fn a_delivery_is_not_repeated_when_a_failover_back_has_brought_its_original() {
+    let (mut first, mut second) = (Partition::of(b"ab"), Partition::default());
+    deliver(read(&first, FIRST, false), &mut second, usize::MAX);
+    second.write(&[Some(b'c')], Codec::None, None);
+    let (mut late, promoted) =
+        (read(&second, 2_000_000, false), Span { end: first.end, ..Span::open(4_000_000, ClusterId(1), 0) });
+
+    first.all().batches().unwrap().iter().for_each(|batch| late.compare(batch, &promoted).unwrap());
+
+    late.batches(200).unwrap().iter().for_each(|batch| first.produce(batch));
+    assert_eq!(keys(&first), b"abc");
+}

@@ -1,0 +1,130 @@
+//! Finds logs that the active cluster has [cut](log::Log::after_cut) before their open span. It needs no standby.
+//!
+//! Like a consumer, it asks each new leader where the last checked epoch ends (KIP-320).
+
+use super::{
+    brokers::Brokers,
+    link::{Cut, Fault, Link, Request},
+    partition::{Partition, Uncut},
+};
+use crate::kafka::{Log, admin::offsets::Epochs};
+use pointsman_core::log::{self, Places, Rule};
+use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Partitions in one request.
+const ROUND: usize = 2_000;
+
+/// A partition whose present leader has not been asked.
+struct Unchecked {
+    key: Log,
+    log: log::Log,
+    epochs: Epochs,
+}
+
+pub(super) async fn run(link: Arc<Link>) {
+    let (mut brokers, mut settled) = (Brokers::new(&link.source), None);
+    loop {
+        sleep(INTERVAL).await;
+        let cluster = &link.source.cluster;
+        let news = Some((cluster.topology.load().revision, cluster.ends.reads()));
+        if news == settled || !link.view().up.contains(&link.source.id) {
+            continue;
+        }
+        let due = unchecked(&link);
+        settled = news.filter(|_| due.is_empty());
+        for (node, led) in due {
+            for some in led.chunks(ROUND) {
+                if let Err(fault) = check(&link, &mut brokers, node, some).await {
+                    tracing::debug!(?fault, "the logs of a new leader are checked later");
+                }
+            }
+        }
+        if settled.is_some() {
+            brokers.close();
+        }
+    }
+}
+
+/// Whether the leader of this epoch may have cut a log before its open span, and nobody has dealt with that.
+pub(super) fn is_pending(link: &Link, key: &Log, epoch: i32) -> bool {
+    let log = link.log(key);
+    is_watched(link, &key.0)
+        && log.can_be_cut()
+        && link.partitions().get(key).and_then(|known| checked_epoch(known, &log)).unwrap_or(-1) < epoch
+}
+
+/// Without an id, a topic that was created again would look like a cut one.
+fn is_watched(link: &Link, topic: &str) -> bool {
+    let id = link.around.view.borrow().topics.id(link.source.id, topic);
+    !id.is_nil() && link.source.topic_id(topic) == Some(id) && Rule::Cut.holds()
+}
+
+fn checked_epoch(partition: &Partition, log: &log::Log) -> Option<i32> {
+    partition.uncut.filter(|uncut| uncut.first == log.open().first).map(|uncut| uncut.epoch)
+}
+
+/// By leader. A polled end shows a cut before the metadata do.
+fn unchecked(link: &Link) -> BTreeMap<i32, Vec<Unchecked>> {
+    let (logs, ends) = (link.view().logs, link.source.cluster.ends.all());
+    let (topology, mut due) = (link.source.cluster.topology.load(), BTreeMap::<i32, Vec<Unchecked>>::new());
+    for (topic, logs) in
+        logs.iter().filter(|(topic, logs)| logs.iter().any(log::Log::can_be_cut) && is_watched(link, topic))
+    {
+        let (partitions, end) = (link.partitions(), ends.in_topic(topic));
+        let known = partitions.range((topic.clone(), 0)..(topic.clone(), i32::MAX));
+        let led = topology.topics.get(topic).into_iter().flat_map(|topic| topic.partitions.iter());
+        for (((key, partition), log), leader) in known.zip(logs.iter()).zip(led) {
+            let (checked, current) = (checked_epoch(partition, log), leader.epoch);
+            let is_due = checked != Some(current) || end(key.1).is_some_and(|end| end < log.open().real);
+            if is_due && log.can_be_cut() && leader.leader >= 0 && current >= 0 {
+                let epochs = Epochs { wanted: checked.unwrap_or(current).min(current), current };
+                due.entry(leader.leader).or_default().push(Unchecked {
+                    key: key.clone(),
+                    log: log.clone(),
+                    epochs,
+                });
+            }
+        }
+    }
+    due
+}
+
+async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked]) -> Result<(), Fault> {
+    let (side, mut admin) = brokers.admin(node).await?;
+    let asked = Vec::from_iter(due.iter().map(|partition| (partition.key.clone(), partition.epochs)));
+    let (mut ends, mut cuts) = (side.ask(admin.epoch_ends(&asked)).await?, Vec::new());
+    for Unchecked { key, log, epochs } in due {
+        let is_cut = |end| (0..log.open().real).contains(&end);
+        let note =
+            |epoch| link.edit(key, |known| known.uncut = Some(Uncut { first: log.open().first, epoch }));
+        match ends.remove(key) {
+            // No leader cuts its own epoch, so all records of that one are new.
+            Some(Ok(end)) if is_cut(end) && epochs.wanted == epochs.current && epochs.current > 0 => {
+                note(epochs.current - 1)
+            }
+            Some(Ok(end)) if is_cut(end) => cuts.extend(confirm(link, brokers, (key, log), end).await),
+            Some(Ok(_)) => note(epochs.current),
+            Some(Err(_)) | None => (link.source.look_up)(from_ref(&key.0)),
+        }
+    }
+    if !cuts.is_empty() {
+        (link.around.ask)(Request::Cuts(cuts));
+    }
+    Ok(())
+}
+
+/// `None`: it is another topic, or has to be checked again.
+async fn confirm(link: &Link, brokers: &mut Brokers, (key, log): (&Log, &log::Log), end: i64) -> Option<Cut> {
+    if !link.view().share.leads {
+        link.tell_fleet(key, None);
+        return None;
+    }
+    let start = brokers.offsets(from_ref(key)).await.remove(key)?.start;
+    brokers.present_epoch(key).await.ok()?;
+    let end_of_copy =
+        |places: &Places| Some(places.end(link.side(places.cluster).ok()?.cluster.ends.end(&key.0, key.1)?));
+    let copied = log.all_places().iter().filter_map(end_of_copy).max().unwrap_or(0);
+    is_watched(link, &key.0).then(|| Cut { copied, log: key.clone(), open: *log.open(), kept: start..end })
+}
