@@ -111,6 +111,7 @@ impl Handover {
             | Fact::TopicDeleted(..)
             | Fact::TopicGrown(..)
             | Fact::CopyWaits(..)
+            | Fact::Cut(..)
             | Fact::CommitsCopied(..)
             | Fact::Missed(_)
             | Fact::Overdue(..)

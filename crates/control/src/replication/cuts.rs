@@ -8,9 +8,12 @@ use super::{
     partition::{Partition, Uncut},
 };
 use crate::kafka::{Log, admin::offsets::Epochs};
-use pointsman_core::log::{self, Places, Rule};
+use pointsman_core::{
+    fleet::facts::Fact,
+    log::{self, Places, Rule},
+};
 use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Partitions in one request.
@@ -26,10 +29,10 @@ struct Unchecked {
 pub(super) async fn run(link: Arc<Link>) {
     let (mut brokers, mut settled) = (Brokers::new(&link.source), None);
     loop {
-        sleep(INTERVAL).await;
+        let is_awaited = timeout(INTERVAL, link.cuts_due.notified()).await.is_ok();
         let cluster = &link.source.cluster;
         let news = Some((cluster.topology.load().revision, cluster.ends.reads()));
-        if news == settled || !link.view().up.contains(&link.source.id) {
+        if (news == settled && !is_awaited) || !link.view().up.contains(&link.source.id) {
             continue;
         }
         let due = unchecked(&link);
@@ -47,12 +50,15 @@ pub(super) async fn run(link: Arc<Link>) {
     }
 }
 
-/// Whether the leader of this epoch may have cut a log before its open span, and nobody has dealt with that.
-pub(super) fn is_pending(link: &Link, key: &Log, epoch: i32) -> bool {
+/// Fails while the leader of this epoch may have cut a log before its open span.
+pub(super) fn exclude(link: &Link, key: &Log, epoch: i32) -> Result<(), Fault> {
     let log = link.log(key);
-    is_watched(link, &key.0)
-        && log.can_be_cut()
-        && link.partitions().get(key).and_then(|known| checked_epoch(known, &log)).unwrap_or(-1) < epoch
+    let checked = link.partitions().get(key).and_then(|known| checked_epoch(known, &log));
+    if log.can_be_cut() && checked.unwrap_or(-1) < epoch && is_watched(link, &key.0) {
+        link.cuts_due.notify_one();
+        return Err(link.source.transient("the log of its leader is being checked"));
+    }
+    Ok(())
 }
 
 /// Without an id, a topic that was created again would look like a cut one.
@@ -104,6 +110,11 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
             Some(Ok(end)) if is_cut(end) && epochs.wanted == epochs.current && epochs.current > 0 => {
                 note(epochs.current - 1)
             }
+            Some(Ok(end)) if is_cut(end) && !link.view().share.leads => {
+                let fact =
+                    Fact::Cut((link.source.id.0, key.0.clone(), key.1), log.open().first, epochs.wanted);
+                link.around.journal.iter().for_each(|journal| journal.note(fact.clone()));
+            }
             Some(Ok(end)) if is_cut(end) => cuts.extend(confirm(link, brokers, (key, log), end).await),
             Some(Ok(_)) => note(epochs.current),
             Some(Err(_)) | None => (link.source.look_up)(from_ref(&key.0)),
@@ -117,10 +128,6 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
 
 /// `None`: it is another topic, or has to be checked again.
 async fn confirm(link: &Link, brokers: &mut Brokers, (key, log): (&Log, &log::Log), end: i64) -> Option<Cut> {
-    if !link.view().share.leads {
-        link.tell_fleet(key, None);
-        return None;
-    }
     let start = brokers.offsets(from_ref(key)).await.remove(key)?.start;
     brokers.present_epoch(key).await.ok()?;
     let end_of_copy =

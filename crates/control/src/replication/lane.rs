@@ -356,7 +356,11 @@ impl Lane {
         let stays = |log @ (topic, index): &Log, of: &mut Copying| {
             let spans = link.log(log);
             let is_same = link.topic_ids(topic) == Some(of.ids)
-                && spans.places(link.target.id).and_then(Places::shift) == Some(of.cursor.shift);
+                && spans
+                    .places(link.target.id)
+                    .filter(|places| places.diverged.is_none())
+                    .and_then(Places::shift)
+                    == Some(of.cursor.shift);
             // A poll may be older than the last write.
             let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
             let stays = is_same

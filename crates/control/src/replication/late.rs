@@ -4,6 +4,7 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
+    cuts,
     link::{Fault, Hold, Link, Request},
     partition::Order,
 };
@@ -113,13 +114,12 @@ impl Deliverer {
                 })
                 .await?;
         }
-        for span in log.spans() {
-            let offsets = span.real.max(*start)..span.end.min(end);
-            if !deleted.is_empty() {
-                self.active
-                    .scan(key, offsets.clone(), false, |batch| deleted.note_present(batch, &offsets))
-                    .await?;
-            }
+        if !deleted.is_empty() {
+            // Compaction can also have preferred a hidden record.
+            let offsets = *start..end;
+            self.active
+                .scan(key, offsets.clone(), false, |batch| deleted.note_present(batch, &offsets))
+                .await?;
         }
         records.drop_keys(&deleted);
         if let count @ 1.. = records.count() {
@@ -208,11 +208,17 @@ impl Deliverer {
         hold: Option<&Hold>,
     ) -> Result<(), Fault> {
         let link = &self.link;
+        if records.count() > 0 && link.log(log).can_be_cut() {
+            // After a cut these records would count as the delivery of earlier ones too.
+            cuts::exclude(link, log, self.active.present_epoch(log).await?)?;
+        }
         for batch in records.batches(order.batch_bytes)? {
             let (side, mut admin) = self.active.admin(link.source.leader(log)?).await?;
             let _writing = link.begin_write().await;
             if hold.is_some_and(Hold::is_closed) {
                 return Err(not_held());
+            } else if *link.log(log).open() != order.open {
+                return Err(Fault::Transient("the log has a new span".into()));
             } else if link.topic_ids(&log.0).is_none()
                 || !(link.log(log).has_diverged() || link.log(log).is_scattered())
             {

@@ -235,6 +235,8 @@ pub(super) struct Link {
     pub(super) late: Notify,
     /// Wakes the comparison of first copies.
     pub(super) audits: Notify,
+    /// Wakes the search for cut logs.
+    pub(super) cuts_due: Notify,
     /// Wakes the copy of commits.
     pub(super) commits_due: Notify,
     /// When the last round began that has left no group behind; `None`: not all have had a turn since the standby's return.
@@ -287,6 +289,7 @@ impl Link {
             refusals: Refusals::default(),
             failed: Notify::new(),
             audits: Notify::new(),
+            cuts_due: Notify::new(),
             policies: Mutex::default(),
             restart_at: OnceLock::new(),
             source,

@@ -107,10 +107,16 @@ impl Copier {
         match why {
             _ if standby != self.0.target.id => {}
             Some(why) => self.0.note_stop(log, why),
-            None => {
-                (self.0.source.look_up)(std::slice::from_ref(&log.0));
-                self.0.take_over(log);
-            }
+            None => self.0.take_over(log),
+        }
+    }
+
+    /// Takes a [`Fact::Cut`](pointsman_core::fleet::facts::Fact::Cut). This instance may not have known that leader, or its successor.
+    pub(crate) fn learn_cut(&self, active: ClusterId, log: &Log, first: i64, epoch: i32) {
+        let link = &self.0;
+        if active == link.source.id && link.log(log).open().first == first {
+            link.edit(log, |known| known.uncut = Some(partition::Uncut { first, epoch }));
+            (link.source.look_up)(std::slice::from_ref(&log.0));
         }
     }
 

@@ -61,6 +61,8 @@ pub(super) struct Order {
     pub(super) place: Span,
     pub(super) tail: Option<ForeignTail>,
     pub(super) is_table: bool,
+    /// The order is void once the log has another open span.
+    pub(super) open: Span,
     /// Where the standby's log begins, if the active cluster may have removed tombstones since the switch.
     pub(super) history: Option<i64>,
     /// When clients left the standby.
@@ -83,7 +85,9 @@ pub(super) enum Fault {
 impl Partition {
     /// Progress belongs to the stored places, so it outlasts a change that was refused.
     pub(super) fn follow(&mut self, log: &Log, standby: ClusterId) {
-        if self.log.replace(log.clone()).is_some_and(|before| before.places(standby) != log.places(standby)) {
+        if self.log.replace(log.clone()).is_some_and(|before| {
+            (before.places(standby), before.open()) != (log.places(standby), log.open())
+        }) {
             self.memory.note_store();
         }
     }

@@ -74,6 +74,8 @@ pub enum Fact {
     TopicGrown(u16, Arc<str>, usize),
     /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
     CopyWaits(ClusterPartition, Option<Box<str>>),
+    /// Replication: the active cluster has cut a log before the open span that begins at this number, after this leader epoch.
+    Cut(ClusterPartition, i64, i32),
     /// Replication: this standby has the commits from so many seconds ago.
     CommitsCopied(u16, u64),
     /// Replication: a standby has missed a deletion or a reset of offsets.
@@ -311,6 +313,7 @@ impl Fact {
             Self::CopyWaits((_, topic, _), why) => {
                 FACT_BYTES + topic.len() + why.as_deref().map_or(0, str::len)
             }
+            Self::Cut((_, topic, _), ..) => FACT_BYTES + topic.len(),
             Self::Missed(correction) => correction.bytes(),
             Self::Overdue(.., why) => FACT_BYTES + why.len(),
             Self::Copied((.., (topic, _)), batches) => FACT_BYTES + topic.len() + size_of_val(&batches[..]),

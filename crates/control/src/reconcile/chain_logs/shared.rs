@@ -133,6 +133,11 @@ impl ChainLogs {
             Fact::CopyWaits((standby, topic, index), why) => self.copiers.running.iter().for_each(|copier| {
                 copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref());
             }),
+            Fact::Cut((active, topic, index), first, epoch) => {
+                self.copiers.running.iter().for_each(|copier| {
+                    copier.learn_cut(ClusterId(*active), &(topic.clone(), *index), *first, *epoch);
+                })
+            }
             Fact::Overdue(term, standby, why) => {
                 drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()));
             }

@@ -215,6 +215,10 @@ impl Reconciler {
                 return;
             }
         }
+        // One instance publishes a new span while it stores that.
+        if matches!(request, Request::Cuts(_)) && self.fleet.is_none() && !self.is_stored(self.generation) {
+            return;
+        }
         let is_vote = matches!(request, Request::Vote(..));
         let decides = (is_vote || !self.follows()) && self.chains[at].wants_copies();
         let Some(logs) = self.chains[at].one_log.as_mut().filter(|_| decides) else { return };

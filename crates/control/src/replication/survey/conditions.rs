@@ -27,10 +27,7 @@ impl Survey {
 
     /// The leaders are asked, because the topology may be older than their records.
     async fn check_identity(&mut self, Subject { key, .. }: &Subject) -> Result<(), Fault> {
-        let epoch = self.source.present_epoch(key).await?;
-        if cuts::is_pending(&self.link, key, epoch) {
-            return Err(self.link.source.transient("the log of its new leader is being checked"));
-        }
+        cuts::exclude(&self.link, key, self.source.present_epoch(key).await?)?;
         self.target.present_epoch(key).await.map(drop)
     }
 

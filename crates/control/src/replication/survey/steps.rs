@@ -2,6 +2,7 @@
 
 use super::{Survey, questions::Subject};
 use crate::replication::{
+    cuts,
     lane::{Checked, Copying, FIRST_IDLE_AFTER},
     link::{Change, Fault, Link, Request, Vote},
     partition::{Order, Owner},
@@ -61,6 +62,7 @@ impl Survey {
                     place,
                     tail,
                     is_table,
+                    open: *facts.log.open(),
                     history: may_be_deleted.then_some(facts.target.start),
                     left_ms: facts.left_ms,
                     batch_bytes,
@@ -84,6 +86,10 @@ impl Survey {
         is_old: bool,
     ) -> Result<(), Fault> {
         let (link, Subject { key, facts, ids, before }) = (self.link.clone(), subject);
+        // The first check of a copier knows no former leader, so no switch has to wait for it.
+        if link.partitions().get(key).is_some_and(|known| known.uncut.is_some()) {
+            cuts::exclude(&link, key, before.epoch)?;
+        }
         let settings = self.configure(&key.0, Now::ZERO).await?;
         let (policy, is_whole) = (settings.policy(), facts.places().is_some_and(|places| places.is_whole));
         let copying = Copying {
