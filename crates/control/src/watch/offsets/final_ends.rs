@@ -83,7 +83,16 @@ impl Task {
             let kept = self.kept.remove(&node).map(|(_, connection)| connection);
             let dialer = self.dialer.clone();
             polls.spawn(async move {
-                let poll = timeout_at(deadline, poll(&address, &dialer, kept, &logs)).await;
+                let attempts = async {
+                    // A connection can have broken since the last poll.
+                    if kept.is_some()
+                        && let Ok(found) = poll(&address, &dialer, kept, &logs).await
+                    {
+                        return Ok(found);
+                    }
+                    poll(&address, &dialer, None, &logs).await
+                };
+                let poll = timeout_at(deadline, attempts).await;
                 (node, address, logs, poll)
             });
         }
