@@ -92,6 +92,11 @@ const RARE: &[Case] = &[
         |usual| Setup { synchronous: Some(Synchronous::Clean), ..crossed(usual) },
         &[SWITCH, DESTROY, RETURN.pause(6_000), DESTROY_SECOND],
     ),
+    case(
+        "commit-resent-after-a-switch",
+        |usual| Setup { has_transactions: true, ..world(usual) },
+        &[Step::of(Event::LoseCommitAnswer).pause(0), SWITCH],
+    ),
     case("tombstones-expire", plain, &[LOSE_STANDBY.pause(80_000), RETURN, SWITCH]),
     case("migration-with-a-lag", mesh, &[MIGRATE.lag(700).pause(6_000), DESTROY]),
     case(
@@ -206,11 +211,6 @@ const FAILING: &[Case] = &[
             SWITCH.pause(400),
             SWITCH,
         ],
-    ),
-    case(
-        "commit-resent-after-a-switch",
-        |usual| usual,
-        &[Step::of(Event::LoseCommitAnswer).pause(0), SWITCH],
     ),
     case(
         "switch-points-fail-over-and-back",

@@ -78,6 +78,7 @@ fn rare_coincidences_have_no_violation() {
         "former-chain-is-destroyed-twice",
         "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
+        "commit-resent-after-a-switch",
         "new-values-meet-late-ones",
     ] {
         simulate(&format!("--case {case} --seeds 0..2"));
@@ -149,7 +150,6 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
         ("old-cluster-fails-after-a-switch", REREAD),
-        ("commit-resent-after-a-switch", ERROR),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),
         ("migration-before-a-group-goes-back", DUPLICATE),

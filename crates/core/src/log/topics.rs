@@ -27,6 +27,8 @@ const LEDGERS: ClusterId = ClusterId(0x7fff);
 const LAST_DELETIONS: ClusterId = ClusterId(0x7ffe);
 /// The same for [`Topics::orphans`].
 const ORPHANS: ClusterId = ClusterId(0x7ffd);
+/// The same for [`Topics::handed_over`], under an empty name.
+const HANDOVER: ClusterId = ClusterId(0x7ffc);
 
 /// Which topic of each cluster the spans refer to, and which topics are compacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -273,6 +275,16 @@ impl Topics {
             }
             None => self.forget_id(ORPHANS, topic),
         }
+    }
+
+    /// The term that a planned switch of a synchronous chain has just ended.
+    pub fn handed_over(&self) -> Option<u32> {
+        self.ids.get(&HANDOVER)?.get("")?.parse().ok()
+    }
+
+    /// Sets [`Topics::handed_over`].
+    pub fn note_handover(&mut self, term: u32) {
+        self.ids.insert(HANDOVER, [("".into(), term.to_string())].into());
     }
 
     /// Whether standbys may still have the former topic of this name.

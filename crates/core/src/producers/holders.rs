@@ -86,6 +86,8 @@ struct Holder {
     open: Option<Open>,
     /// The term in which the last transaction of this epoch has ended.
     ended_in: Option<i64>,
+    /// The term and the epoch of its last transaction, if a coordinator has confirmed its commit.
+    committed: Option<(i64, i16)>,
     /// In a mesh: a topic of the open transaction, for the log.
     topic: Option<Arc<str>>,
     /// In a mesh: the client has begun a transaction without naming a topic, and no coordinator has confirmed it yet.
@@ -181,8 +183,23 @@ impl Holders {
     pub fn ended(&self, producer: Identity) {
         self.edit(producer, |holder| {
             holder.ended_in = holder.open.map(|open| open.term).or(holder.ended_in);
+            holder.committed = None;
             (holder.open, holder.topic, holder.deferred, holder.is_committing) = (None, None, false, false);
         });
+    }
+
+    /// The cluster of this term has committed a transaction of that epoch. `producer` is what the client goes on with.
+    pub(crate) fn note_commit(&self, producer: Identity, term: i64, epoch: i16) {
+        self.edit(producer, |holder| holder.committed = Some((term, epoch)));
+    }
+
+    /// If a commit repeats one that has succeeded: its term, and what the client goes on with.
+    pub(crate) fn repeated_commit(&self, producer: Identity) -> Option<(i64, Identity)> {
+        let table = self.table();
+        let holder =
+            table.producers.get(&producer.id).filter(|holder| holder.open.is_none() && !holder.deferred)?;
+        let (term, epoch) = holder.committed.filter(|_| !table.is_partial())?;
+        (epoch == producer.epoch).then_some((term, Identity { epoch: holder.epoch, ..producer }))
     }
 
     /// Changes a known producer, and tells the peers.

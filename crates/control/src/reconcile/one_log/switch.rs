@@ -97,6 +97,9 @@ impl Reconciler {
         moving.enter(Step::Measure, generation, now);
         let is_failover = moving.kind() == Kind::Failover && Rule::Continuity.holds();
         switch.in_sync = chain.in_sync_since(to).filter(|_| is_failover).map(|_| chain.copy.clone());
+        if moving.kind() == Kind::Switch && chain.synchronous_scope().is_some() {
+            topics.note_handover(chain.machine.term().saturating_sub(1));
+        }
         let loss = chain.loss_words(chain.machine.active()).filter(|_| is_failover);
         let settled = (moving.kind() != Kind::Failover).then(|| moving.quiet_since().is_some());
         let settled = settled.or(verdict.is_some_and(|own| own.quorum()).then_some(false));

@@ -50,6 +50,7 @@ struct Transaction {
     edits: u64,
     deferred: bool,
     ended_in: Option<i64>,
+    committed: Option<(i64, i16)>,
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -290,12 +291,13 @@ impl Holder {
     fn count_changes(&mut self, process: u64) -> bool {
         let is_new = self.shared.is_none();
         let Shared { transaction, renewing, .. } = &mut **self.shared.get_or_insert_default();
-        let Self { is_committing, deferred, ended_in, renewal, moved_to, .. } = *self;
+        let Self { is_committing, deferred, ended_in, committed, renewal, moved_to, .. } = *self;
         let present = Transaction {
             open_in: self.open.map(|open| open.term),
             is_committing,
             deferred,
             ended_in,
+            committed,
             ..*transaction
         };
         let (is_edited, is_renewed) =
@@ -345,8 +347,8 @@ impl Holder {
             (shared.transaction, shared.is_hearsay) = (merged, true);
             let until = now + Duration::from_millis(entry.left_ms.into());
             self.open = merged.open_in.map(|term| Open { term, until });
-            (self.is_committing, self.deferred, self.ended_in) =
-                (merged.is_committing, merged.deferred, merged.ended_in);
+            (self.is_committing, self.deferred, self.ended_in, self.committed) =
+                (merged.is_committing, merged.deferred, merged.ended_in, merged.committed);
         }
         if entry.renewing.version > shared.renewing.version {
             self.renewal = match entry.renewing.renewal {

@@ -1,8 +1,8 @@
 //! Transactions over a switch: a producer without an open one is given an id of the active cluster, and notices nothing.
 //!
 //! Requests of transactions that began on another cluster never reach the active one. An abort succeeds: that cluster has nothing to
-//! abort, and the other one aborts at the transaction's time-out, or when the transactional id comes back to it. Everything else is
-//! refused, so that nothing of the transaction is committed.
+//! abort, and the other one aborts at the transaction's time-out, or when the transactional id comes back to it. So does a resent commit that
+//! is known to have succeeded. Everything else is refused, so that nothing of the transaction is committed.
 
 use crate::{
     Now,
@@ -104,6 +104,12 @@ impl Session {
                 commits.offsets.take(producer);
                 0
             }
+            Some(producer) if let Some(next) = self.repeated_commit(producer) => {
+                commits.settled(producer.id);
+                return Err(Stop::Answer(
+                    Struct::new().with("ProducerId", next.id).with("ProducerEpoch", next.epoch),
+                ));
+            }
             Some(producer) if commits.may_have_committed(producer) => transactions::in_doubt(version),
             _ => self.client.quirks.lost_transaction(key, version),
         };
@@ -115,6 +121,17 @@ impl Session {
             wake(out);
         }
         Err(self.refuse_transaction(id, code))
+    }
+
+    /// What a producer goes on with that resends a commit of a former cluster. A synchronous failover may have discarded that.
+    fn repeated_commit(&self, producer: Identity) -> Option<Identity> {
+        let (chain, ids) = (self.virtual_cluster.home(), self.serving(Side::Produce)?.producer_ids);
+        let (term, next) = chain.commits.holders.repeated_commit(producer)?;
+        let synchronous = chain.one_log.as_ref().filter(|logs| logs.synchronous.is_some());
+        let is_kept = synchronous.is_none_or(|logs| {
+            logs.topics.handed_over().is_some_and(|left| ids.in_term(left).term() == term)
+        });
+        is_kept.then_some(next)
     }
 
     /// The answer with this error, at each partition where there are some.
@@ -340,6 +357,10 @@ impl Session {
         }
         if transactions::begins(key, version) {
             commits.holders.opened(holder, ids.term(), now);
+        } else if let Some(producer) =
+            producer.filter(|producer| scan.commits_transaction && producer.id == holder.id)
+        {
+            commits.holders.note_commit(holder, ids.term(), producer.epoch);
         }
     }
 
