@@ -375,9 +375,11 @@ impl Cluster {
         logs.map(|log| log.start()..log.end()).max_by_key(|offsets| offsets.end)
     }
 
-    /// The batches of each replica of a topic, also on brokers that are down.
-    pub fn batches(&self, topic: &str) -> Vec<Bytes> {
-        self.replicas(topic, |log| log.read(log.start(), log.end(), usize::MAX, true).unwrap_or_default())
+    /// The first offset and the batches of each replica of a topic, also on brokers that are down.
+    pub fn batches(&self, topic: &str) -> Vec<(i64, Bytes)> {
+        self.replicas(topic, |log| {
+            (log.start(), log.read(log.start(), log.end(), usize::MAX, true).unwrap_or_default())
+        })
     }
 
     /// The highest end offset among the replicas of each partition of a topic.

@@ -7,12 +7,12 @@ use crate::{
     log, observer,
     plan::Step,
     requests::Request,
-    stage::id_list,
+    stage::{id_list, undecided_ids},
     sys,
 };
 use pointsman_sandbox::client::batch::Record;
 use pointsman_testkit::judge::{
-    self, Custody,
+    self, Custody, Outcome, Write,
     promises::{COPIED_WITHIN, Event, NOTICED_WITHIN, SETTINGS_WITHIN},
 };
 use std::{collections::HashSet, ops::Range, time::Duration};
@@ -64,6 +64,7 @@ impl Play {
             None => self.stage.await_ready()?,
         }
         self.burst();
+        self.stage.setup.clusters().for_each(|name| self.note_held(name, &self.orders));
         let since = sys::now();
         let event = self.make(change)?;
         self.strike(step)?;
@@ -299,9 +300,11 @@ impl Play {
     fn truncate_active(&mut self) -> Result<(), String> {
         let (cluster, topics) = (self.target(At::Active)?.cluster, self.followed.clone());
         let before = Vec::from_iter(topics.iter().map(|topic| self.offsets(cluster, topic)));
+        let since = sys::now();
         self.stage.machine.run_for(COPIED_WITHIN);
         self.burst();
         for (topic, kept) in topics.iter().zip(before) {
+            self.note_compacted(cluster, topic, since);
             let drawn = self.draw_ends(cluster, topic);
             self.elect(
                 cluster,
@@ -310,6 +313,17 @@ impl Play {
             );
         }
         Ok(())
+    }
+
+    /// Records that were written since then, and are compacted, can lose their offsets in an election too.
+    fn note_compacted(&self, cluster: &str, topic: &Topic, since: Duration) {
+        let held = self.stage.held(cluster, &topic.name);
+        let judge::Topic { writers, custody, .. } = &mut self.applications.day().topics[topic.index];
+        let is_recent = |write: &&Write| matches!(write.outcome, Outcome::Acknowledged(at) if at >= since);
+        let recent =
+            writers.iter().flat_map(|writer| &writer.writes).filter(is_recent).map(|write| &write.id);
+        custody
+            .note_truncation(sys::now(), recent.filter(|id| topic.is_table && !held.contains(*id)).cloned());
     }
 
     fn elect(&self, active: &str, topic: &Topic, ends: &[i64]) {
@@ -338,7 +352,8 @@ impl Play {
             "{name} cuts {real} with the offsets {:?} at {ends:?}",
             self.offsets(name, topic)
         ));
-        let mut lost = id_list(cluster, &real);
+        self.note_held(name, topic);
+        let (mut lost, open) = (id_list(cluster, &real), undecided_ids(cluster, &real));
         (0..).zip(ends).for_each(|(partition, end)| cluster.truncate(&real, partition, *end));
         // A cluster may also have a hidden instance of a record, which does not replace the lost one.
         for kept in id_list(cluster, &real) {
@@ -346,10 +361,17 @@ impl Play {
                 lost.swap_remove(at);
             }
         }
-        let lost: HashSet<String> = lost.into_iter().collect();
+        // A transaction is lost with its marker.
+        let lost: HashSet<String> = lost.into_iter().chain(&undecided_ids(cluster, &real) - &open).collect();
         let uncopied = &lost - &self.stage.held(self.stage.setup.standby(0, name), &topic.name);
         self.custody(topic, |custody| custody.release(sys::now(), uncopied));
         lost
+    }
+
+    /// Before a cluster loses records that it may have got since the observer last looked.
+    fn note_held(&self, cluster: &str, topic: &Topic) {
+        let ids = self.stage.held(cluster, &topic.name);
+        self.custody(topic, |custody| custody.note_held(&self.stage.setup.shown(cluster), ids));
     }
 
     fn throttle(&mut self, at: At, time: Duration) -> Result<(), String> {

@@ -2,7 +2,7 @@
 
 use super::{PATIENCE, Stage};
 use crate::{applications::id_in, setup::TOMBSTONES, sys};
-use pointsman_core::log::copy::{Fetched, Run};
+use pointsman_core::log::copy::{Fetched, FetchedBatch, Run};
 use pointsman_sandbox::{Action, Cluster, Injected};
 use pointsman_wire::{ApiKey, BatchHeader};
 use std::{
@@ -105,7 +105,7 @@ pub(crate) fn id_list(cluster: &Cluster, topic: &str) -> Vec<String> {
 
 fn ids_of_batches(cluster: &Cluster, topic: &str, is_meant: fn(&BatchHeader) -> bool) -> Vec<String> {
     let mut ids = Vec::new();
-    for records in cluster.batches(topic) {
+    for (start, records) in cluster.batches(topic) {
         let fetched = Fetched { records, ..Fetched::default() };
         for batch in fetched
             .batches()
@@ -113,13 +113,36 @@ fn ids_of_batches(cluster: &Cluster, topic: &str, is_meant: fn(&BatchHeader) -> 
             .iter()
             .filter(|batch| batch.is_committed && is_meant(&batch.header))
         {
-            let read = batch.each(|record| {
-                ids.extend(id_in(record.content));
-                Ok(())
-            });
-            read.expect("sound records");
+            ids.extend(ids_from(batch, start));
         }
     }
+    ids
+}
+
+/// The ids of the records in transactions without a marker.
+pub(crate) fn undecided_ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
+    let mut ids = HashSet::new();
+    for (start, records) in cluster.batches(topic) {
+        let (fetched, mut decided) = (Fetched { records, ..Fetched::default() }, HashSet::new());
+        for batch in fetched.batches().expect("sound batches").iter().rev() {
+            if batch.header.is_control() {
+                decided.insert(batch.header.producer_id);
+            } else if batch.header.is_transactional() && !decided.contains(&batch.header.producer_id) {
+                ids.extend(ids_from(batch, start));
+            }
+        }
+    }
+    ids
+}
+
+/// A log can begin amid a batch.
+fn ids_from(batch: &FetchedBatch<'_>, start: i64) -> Vec<String> {
+    let mut ids = Vec::new();
+    let read = batch.each(|record| {
+        ids.extend(id_in(record.content).filter(|_| record.offset >= start));
+        Ok(())
+    });
+    read.expect("sound records");
     ids
 }
 

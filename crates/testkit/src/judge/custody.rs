@@ -107,6 +107,13 @@ impl Custody {
         }
     }
 
+    /// A cluster holds these records between two observations.
+    pub fn note_held(&mut self, cluster: &str, ids: HashSet<String>) {
+        let cluster = self.clusters.entry(cluster.into()).or_default();
+        cluster.lacking.retain(|id, _| !ids.contains(id));
+        cluster.ids.extend(ids);
+    }
+
     /// Takes what all clusters of the chain hold now.
     pub fn observe(&mut self, at: Duration, holdings: Vec<Holding>) {
         let all: HashSet<String> = holdings.iter().flat_map(|holding| &holding.ids).cloned().collect();
