@@ -384,20 +384,22 @@ impl ChainLogs {
 
     /// Takes a cluster in that holds no part of any log. Returns false if it does hold one.
     ///
-    /// The `next` generation makes all groups join again. Replicated logs need none, unless the cluster may have commits that would count as
-    /// newer than those of the present `term`.
+    /// The `next` generation makes all groups join again. Replicated logs need none, unless the cluster may have commits of migrated topics
+    /// that would count as newer than those of the present `term`.
     pub(super) fn take_in_empty(&mut self, cluster: ClusterId, [term, next]: [u64; 2]) -> bool {
         let holds = |log: &Log| log.end_on(cluster).is_some();
         if self.logs.iter().any(|(_, logs)| logs.iter().any(holds)) {
             return false;
         }
         self.kept.remove(&cluster);
+        let has_migrated = self.logs.iter().any(|(topic, _)| self.is_migrated(topic));
         if let Some(clusters) = &mut self.clusters {
             // No group has read anything there that others could get again.
             let joining = clusters.joining;
             let keeps_groups = !self.logs.is_empty()
                 && self.logs.iter().all(|(_, logs)| logs.iter().all(Log::is_replicated))
-                && self.seen_live.get(&cluster).is_some_and(|seen| *seen <= term.max(clusters.newest()));
+                && (!has_migrated
+                    || self.seen_live.get(&cluster).is_some_and(|seen| *seen <= term.max(clusters.newest())));
             clusters.take_in(cluster, if keeps_groups { clusters.newest() } else { next });
             clusters.joining = joining;
         }

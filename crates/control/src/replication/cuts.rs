@@ -61,10 +61,10 @@ pub(super) fn exclude(link: &Link, key: &Log, epoch: i32) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Without an id, a topic that was created again would look like a cut one.
+/// Whether the active cluster has the topic that its log refers to.
 fn is_watched(link: &Link, topic: &str) -> bool {
     let id = link.around.view.borrow().topics.id(link.source.id, topic);
-    !id.is_nil() && link.source.topic_id(topic) == Some(id) && Rule::Cut.holds()
+    link.source.topic_id(topic) == Some(id) && Rule::Cut.holds()
 }
 
 fn checked_epoch(partition: &Partition, log: &log::Log) -> Option<i32> {
@@ -102,7 +102,9 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
     let asked = Vec::from_iter(due.iter().map(|partition| (partition.key.clone(), partition.epochs)));
     let (mut ends, mut cuts) = (side.ask(admin.epoch_ends(&asked)).await?, Vec::new());
     for Unchecked { key, log, epochs } in due {
-        let is_cut = |end| (0..log.open().real).contains(&end);
+        // Without ids, only an election tells a cut from a topic that was created again.
+        let is_same = epochs.current > 0 || link.source.topic_id(&key.0).is_some_and(|id| !id.is_nil());
+        let is_cut = |end| is_same && (0..log.open().real).contains(&end);
         let note =
             |epoch| link.edit(key, |known| known.uncut = Some(Uncut { first: log.open().first, epoch }));
         match ends.remove(key) {

@@ -20,6 +20,8 @@ use std::{
 use tokio::time::{sleep, timeout};
 
 const INTERVAL: Duration = Duration::from_secs(1);
+/// By then each instance has repeated its alarms, and a measurement has followed.
+pub(super) const JUDGED_AFTER: Duration = Duration::from_millis(2_200);
 /// Time between two checks while a planned switch waits.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
@@ -51,12 +53,12 @@ struct Common {
 struct Marks(VecDeque<(i64, Now)>);
 
 pub(super) async fn run(link: Arc<Link>) {
-    let (mut marks, begun, mut in_use) = (BTreeMap::new(), link.now(), usize::MAX);
+    let (mut marks, mut in_use) = (BTreeMap::new(), usize::MAX);
     loop {
         sleep(INTERVAL).await;
         let mut progress = measure(&link, &mut marks);
         // The age of a lag is known only from the start of this copier on.
-        progress.is_ready &= link.now() > begun + COPY_READY_LAG + INTERVAL
+        progress.is_ready &= link.now() > link.started + COPY_READY_LAG + INTERVAL
             || progress.topics.iter().all(|of| of.lag_records <= COPY_SHORT_HISTORY.unsigned_abs());
         link.progress.send_replace(progress);
         if std::mem::replace(&mut in_use, super::ends::note_poll(&link)) != in_use {
@@ -176,6 +178,7 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             (starts.in_topic(name), ends.in_topic(name), logs.of(name).unwrap_or_default());
         let (mut topic, common) =
             (TopicCopy { topic: name.clone(), ..TopicCopy::default() }, Common::of(link, name));
+        let mut alarm = None;
         while let Some((key @ &(_, index), partition)) = all.next_if(|(key, _)| key.0 == *name) {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
@@ -188,6 +191,11 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
                 common.reason(partition).map(|why| format!("partition {index}: {why}"))
             });
             marks.extend((!own.0.is_empty()).then(|| (key.clone(), own)));
+            alarm = alarm.or_else(|| Some((key, partition.alarm.clone()?)));
+        }
+        if let Some((key, why)) = alarm {
+            // For an instance that has just started, or has had the partition itself.
+            link.tell_fleet(key, Some(&why));
         }
         topics.push(topic);
     }

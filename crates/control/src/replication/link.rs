@@ -218,6 +218,7 @@ pub(super) struct Link {
     pub(super) source: Side,
     pub(super) target: Side,
     pub(super) around: Around,
+    pub(super) started: Now,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
     partitions: Mutex<BTreeMap<Log, Partition>>,
@@ -284,6 +285,7 @@ impl Link {
         let view = around.view.borrow().clone();
         Self {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
+            started: around.clock.now(),
             has_stopped: false.into(),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),

@@ -155,6 +155,12 @@ impl Copier {
         self.0.stopped_topics()
     }
 
+    /// Whether it has run since this Unix time, or for long enough to have found the flaws of its copy, and heard of those that others find.
+    pub(crate) fn knows_flaws_since(&self, ms: u64) -> bool {
+        let link = &self.0;
+        link.around.clock.unix_ms_at(link.started) <= ms || link.now() >= link.started + lag::JUDGED_AFTER
+    }
+
     /// Whether a planned switch would have to wait only briefly.
     pub(crate) fn is_ready(&self) -> bool {
         self.0.progress.borrow().is_ready

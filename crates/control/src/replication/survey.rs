@@ -82,6 +82,9 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
             let next =
                 link.partitions().values().filter(|of| of.owner == Owner::Survey).map(|of| of.due).min();
             pause = next.map_or(pause, |next| next.saturating_sub(link.now()).min(pause));
+        } else {
+            // A standby that returns gets its settings before the copy goes on.
+            survey.configured.clear();
         }
         survey.compare_settings().await;
         rest(&link, pause).await;
@@ -138,13 +141,15 @@ impl Survey {
             }
         }
         drop(partitions);
-        // At a failover a topic that another instance has created must not seem deleted.
-        let known = link.target.cluster.topology.load();
-        let unknown =
-            topology.topics.keys().filter(|topic| !known.topics.contains_key(*topic) && has_places(topic));
-        let unknown: Vec<Arc<str>> = unknown.cloned().collect();
-        if !view.share.leads && !unknown.is_empty() && view.up.contains(&link.target.id) {
-            (link.target.look_up)(&unknown);
+        // A topic that another instance has created, or created again, must not seem deleted.
+        if !view.share.leads && view.up.contains(&link.target.id) {
+            let unknown =
+                topology.topics.keys().filter(|topic| has_places(topic) && link.topic_ids(topic).is_none());
+            let unknown = Vec::from_iter(unknown.cloned());
+            [&link.source, &link.target]
+                .iter()
+                .filter(|_| !unknown.is_empty())
+                .for_each(|side| (side.look_up)(&unknown));
         }
         self.configured.retain(|topic, _| has_places(topic) && count(topic) > 0);
         link.policies().retain(|topic, _| count(topic) > 0);

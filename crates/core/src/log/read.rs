@@ -100,6 +100,11 @@ impl Section {
             || (self.has_copies && self.span.first % ROOM == SCREENED && self.offset - self.span.real < ROOM)
     }
 
+    /// Whether its cluster can lack this offset only by retention or by a [cut](Log::after_cut).
+    pub(crate) fn is_at_seam(&self) -> bool {
+        self.has_copies && self.is_open() && self.offset == self.span.real && self.offset > 0
+    }
+
     /// Whether a batch with this base offset belongs to the section. Others are cut off the answer. If none is left, the reader goes on at
     /// [`Section::end`].
     pub fn has(&self, base_offset: i64) -> bool {

@@ -1,5 +1,6 @@
 //! Kafka error codes that Pointsman itself answers.
 
+pub(crate) const OFFSET_OUT_OF_RANGE: i16 = 1;
 /// The partition has no leader at present.
 pub const LEADER_NOT_AVAILABLE: i16 = 5;
 /// Another broker leads the partition.

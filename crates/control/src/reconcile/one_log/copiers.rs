@@ -216,7 +216,7 @@ impl Reconciler {
             }
         }
         // One instance publishes a new span while it stores that.
-        if matches!(request, Request::Cuts(_)) && self.fleet.is_none() && !self.is_stored(self.generation) {
+        if matches!(request, Request::Cuts(_)) && self.store_fault(&self.chains[at]).is_some() {
             return;
         }
         let is_vote = matches!(request, Request::Vote(..));

@@ -123,7 +123,8 @@ impl Chain {
                 .any(|copy| lasting.contains(&copy.flaw) && self.copy.is_synchronous(&copy.topic))
         };
         let protects = |name: &Arc<str>| {
-            self.in_sync_since(name).is_some() && !logs.copiers.to(name).is_some_and(is_flawed)
+            let both = self.in_sync_since(name).zip(logs.copiers.to(name));
+            both.is_some_and(|(since, copier)| copier.knows_flaws_since(since) && !is_flawed(copier))
         };
         Some(Protection {
             protected: self.clusters.iter().any(protects),

@@ -108,6 +108,7 @@ impl Survey {
             idle_after: FIRST_IDLE_AFTER,
             is_synchronous: is_whole && facts.is_synchronous,
         };
+        link.edit(key, |partition| partition.memory.checked_start = facts.target.start);
         self.lanes.add(&link, key, copying)
     }
 }

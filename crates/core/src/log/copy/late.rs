@@ -108,9 +108,9 @@ pub struct LateRecords {
     delivered: i64,
     /// A record with a later timestamp was written directly, so it can be newer than one in the log.
     direct_ms: i64,
-    /// Those that were deliveries themselves, by timestamp and checksum. A failover back can bring their originals into the log.
+    /// Copies and deliveries, by timestamp and checksum. A failover back or a resend can bring their originals into the log.
     repeats: BTreeMap<(i64, u32), VecDeque<usize>>,
-    /// The numbers of those that it has brought.
+    /// The numbers of those whose originals are there.
     returned: BTreeSet<i64>,
     has_deleted_keys: bool,
 }
@@ -154,13 +154,14 @@ impl LateRecords {
 
     /// Late records are delivered in order, so only the first one that is due can be this one.
     fn note_delivery(&mut self, record: &Record<'_>) {
-        let next = self.records.get(self.records.partition_point(|late| late.number < self.delivered));
+        let mut rest =
+            self.records[self.records.partition_point(|late| late.number < self.delivered)..].iter();
+        let next = rest.find(|late| late.is(record) || !self.returned.contains(&late.number));
         if let Some(late) = next.filter(|late| late.is(record)) {
             self.delivered = late.number + 1;
         }
     }
 
-    /// Takes a batch of a closed span.
     fn note_originals(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
         batch.each(|record| {
             let equal = self.repeats.get_mut(&(record.timestamp, crc32c(record.content)));
@@ -221,9 +222,7 @@ impl Owed for LateRecords {
             return Ok(());
         }
         let codec = batch.codec()?;
-        let is_repeat = self.keys.is_none()
-            && Run::is_of_copier(batch.header.producer_id)
-            && Run::of(&batch.header).is_none();
+        let is_repeat = self.keys.is_none() && Run::is_of_copier(batch.header.producer_id);
         batch.each(|record| {
             if (next..self.place.end).contains(&record.offset) && !is_filler(record) {
                 let number = self.place.number(record.offset);
@@ -249,7 +248,8 @@ impl Owed for LateRecords {
     }
 
     fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
-        if batch.is_committed && span.end != OPEN && !self.repeats.is_empty() {
+        let may_be_original = span.end != OPEN || !Run::is_of_copier(batch.header.producer_id);
+        if batch.is_committed && may_be_original && !self.repeats.is_empty() {
             self.note_originals(batch, span)?;
         }
         let former = run::late_end(&batch.header);

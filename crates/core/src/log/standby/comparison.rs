@@ -40,9 +40,17 @@ impl Facts {
         let Some(last) = shown.last().map(|span| span.end - 1) else { return Ok(None) };
         let comparison = Comparison { facts: self, places, shown };
         let first = comparison.first_wrong(last)?;
+        // Compaction may hide that the records right before it differ too.
+        let may_be_earlier = self.is_table && first <= last && comparison.compare(first)? == Match::Differs;
         let (first, is_related) = match comparison.compare(first - 1)? {
             Match::Undecided => return Ok(Some(Step::Halt(Halt::Undecided))),
-            Match::Same(copy, original) => (comparison.first_undone(copy, original)?.unwrap_or(first), true),
+            Match::Same(copy, original) => {
+                let first = if may_be_earlier { comparison.shown_from(copy + 1) } else { first };
+                (comparison.first_undone(copy, original)?.unwrap_or(first), true)
+            }
+            Match::Unknown if may_be_earlier => {
+                (comparison.shown_from(first.saturating_sub_unsigned(COPY_PROBES as u64)), false)
+            }
             _ => (first, false),
         };
         if first > last {
@@ -125,6 +133,11 @@ impl Comparison<'_> {
             .copied()
             .filter(|first| probe.content == Content::Skipped && self.shows(*first));
         Ok(starts.fold(offset, i64::min))
+    }
+
+    /// The first offset of the copy at this one or behind it.
+    fn shown_from(&self, offset: i64) -> i64 {
+        self.shown.iter().find(|span| span.end > offset).map_or(offset, |span| span.real.max(offset))
     }
 
     fn shows(&self, offset: i64) -> bool {

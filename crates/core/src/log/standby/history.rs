@@ -39,7 +39,9 @@ impl Facts {
         let is_owed = |Policy { retention, .. }: Policy| {
             retention.keeps(timestamp, self.now_ms) && (!retention.is_size_limited || is_too_small)
         };
-        if !is_owed(self.policy()?) || !is_owed(self.current_policy()?) {
+        // The retention may have been raised just before the standby deleted by the former one.
+        let is_known = self.memory.checked_start == self.target.start;
+        if (is_known && !is_owed(self.policy()?)) || !is_owed(self.current_policy()?) {
             return Ok(History::Whole);
         }
         // A raised retention can make a whole segment count as missing. That must not cost a copy which protects its topic now.

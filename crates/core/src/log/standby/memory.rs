@@ -18,6 +18,8 @@ pub struct Memory {
     pub is_overtaken: bool,
     /// The standby may have compacted what the active cluster keeps.
     pub needs_audit: bool,
+    /// The standby's first offset when the copy last went on.
+    pub checked_start: i64,
     /// When the copy was last seen as a first copy.
     pub(super) rebuilt_at: Option<Now>,
     /// When it last had no key that its source has deleted.

@@ -7,6 +7,7 @@ use super::{
 use crate::{
     log::{Section, copy::shown_before},
     rules::request::Scan,
+    support::error::OFFSET_OUT_OF_RANGE,
 };
 use pointsman_wire::{
     ApiKey,
@@ -17,9 +18,6 @@ use pointsman_wire::{
     tables::fetch_response as fetch,
     write::Writer,
 };
-
-/// The cluster does not have the offset.
-const OFFSET_OUT_OF_RANGE: i16 = 1;
 
 /// Partitions (indices into the scan) for which nothing can be returned to the client.
 #[derive(Debug, Default, PartialEq, Eq)]

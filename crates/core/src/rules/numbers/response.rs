@@ -13,6 +13,7 @@ use crate::{
         acknowledgement::{OFFSETS, PARTITION, TOPIC_IDS, Topic, Topics},
         request::{Scan, TopicRef},
     },
+    support::error::{NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE},
 };
 use pointsman_wire::{
     ApiKey,
@@ -179,8 +180,25 @@ impl Numbers {
             }
             // Clients compare leader epochs with those of the active cluster.
             Entity::LeaderEpoch if bytes.len() == 4 && !is_home(cx) => bytes.fill(0xff),
+            _ if *bytes == OFFSET_OUT_OF_RANGE.to_be_bytes()
+                && (key, event.field.id) == (ApiKey::FETCH, fetch::RESPONSES_PARTITIONS_ERROR_CODE)
+                && self.awaits_span(scan, cx) == Some(true) =>
+            {
+                bytes.copy_from_slice(&NOT_LEADER_OR_FOLLOWER.to_be_bytes())
+            }
             _ => {}
         }
+    }
+
+    /// Whether an offset is out of range because the log is cut, and about to get a new span. Its reader must not reset its position.
+    #[cold]
+    fn awaits_span(&self, scan: &Scan, cx: &Context<'_>) -> Option<bool> {
+        let (section, partition) = (self.place.section(scan)?, &scan.partitions[self.place.partition?]);
+        let topic = scan.topics.get(partition.topic)?.name.as_deref()?;
+        Some(
+            section.is_at_seam()
+                && cx.chain.logs()?.start(section.cluster(), topic, partition.index) <= section.offset,
+        )
     }
 
     /// Takes the header of a batch of a Fetch.

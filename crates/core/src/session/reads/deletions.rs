@@ -1,6 +1,7 @@
 //! Deletions that have to follow to the copies (`docs/decisions/0050-topic-identity.md`).
 //!
-//! The answer to DeleteTopics waits until they have, so that the client's next topic of that name finds nothing of the former one.
+//! The answer to DeleteTopics waits until they have, so that the client's next topic of that name finds nothing of the former one. So does
+//! that to DeleteRecords, so that no crash undoes an acknowledged deletion.
 
 use crate::{
     Now,
@@ -28,6 +29,16 @@ pub(super) struct HeldDeletion {
     until: Now,
     /// The deleted topics that may have a copy, each with its incarnation.
     topics: Vec<(Arc<str>, Generation)>,
+    /// The copied topics with deleted records.
+    records: Vec<(Arc<str>, Following)>,
+}
+
+/// How far a deletion of records has got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Following {
+    /// With the generation of an earlier one that is due.
+    Noted(Option<Generation>),
+    Due,
 }
 
 impl Session {
@@ -48,7 +59,8 @@ impl Session {
         let Some(logs) = self.virtual_cluster.home().one_log.clone().filter(|_| self.has_copies()) else {
             return false;
         };
-        let held = held.or_else(|| self.note_deletions(&logs, now, out).map(Box::new));
+        let mut held = held.or_else(|| self.note_deletions(&logs, now, out).map(Box::new));
+        held.iter_mut().for_each(|held| held.drop_followed_records(&logs));
         // A switch would take a held answer for a request in flight.
         let may_wait = !self.awaiting.is_exempt && !self.is_settling() && !self.is_switching();
         match held.filter(|held| !held.has_followed(&logs)) {
@@ -83,8 +95,16 @@ impl Session {
         let answer = decoded(self.exchange_of(id)?)?;
         // After a timeout the deletion goes on.
         let is_accepted = |entry: &Struct| matches!(entry.i16("ErrorCode"), 0 | REQUEST_TIMED_OUT);
-        for topic in answer.structs("Topics").filter(|topic| topic.structs("Partitions").any(is_accepted)) {
-            logs.deletions.note(topic.str("Name"), Deletion::Records, None);
+        let mut records = Vec::new();
+        for topic in answer
+            .structs("Topics")
+            .filter(|topic| topic.structs("Partitions").any(is_accepted))
+            .map(|topic| topic.str("Name"))
+        {
+            logs.deletions.note(topic, Deletion::Records, None);
+            if logs.logs.copies(topic).iter().any(|standby| logs.term(*standby).is_some()) {
+                records.push((topic.into(), Following::Noted(last_due(logs, topic))));
+            }
         }
         let mut topics = Vec::new();
         for topic in
@@ -105,17 +125,33 @@ impl Session {
             out.signals
                 .push(Signal::TopologyStale { cluster: term.cluster.name.clone(), topics: Vec::new() });
         }
-        Some(HeldDeletion { id, until: now + COPY_DELETION_WAIT, topics })
+        Some(HeldDeletion { id, until: now + COPY_DELETION_WAIT, topics, records })
     }
 }
 
 impl HeldDeletion {
-    fn has_followed(&self, logs: &OneLog) -> bool {
-        self.topics.iter().all(|(topic, incarnation)| {
-            logs.topics.incarnation(topic) != *incarnation
-                && !logs.clusters.live().any(|standby| logs.topics.awaits_deletion(standby, topic))
-        })
+    fn drop_followed_records(&mut self, logs: &OneLog) {
+        self.records.retain_mut(|(topic, following)| {
+            if matches!(*following, Following::Noted(before) if last_due(logs, topic) > before) {
+                *following = Following::Due;
+            }
+            let is_due =
+                |standby| logs.topics.deletions.get(&standby).is_some_and(|due| due.contains_key(topic));
+            *following != Following::Due || logs.clusters.live().any(is_due)
+        });
     }
+
+    fn has_followed(&self, logs: &OneLog) -> bool {
+        self.records.is_empty()
+            && self.topics.iter().all(|(topic, incarnation)| {
+                logs.topics.incarnation(topic) != *incarnation
+                    && !logs.clusters.live().any(|standby| logs.topics.awaits_deletion(standby, topic))
+            })
+    }
+}
+
+fn last_due(logs: &OneLog, topic: &str) -> Option<Generation> {
+    logs.topics.deletions.values().filter_map(|due| due.get(topic)).map(|(_, generation)| *generation).max()
 }
 
 fn decoded(exchange: &Exchange) -> Option<Struct> {

@@ -292,7 +292,9 @@ impl Session {
                 return true;
             }
             let key = self.exchange_of(id).map(|exchange| exchange.rule.key);
-            if let Some(held) = entry.held.as_ref().filter(|held| held.needs_standby && self.has_cluster()) {
+            // The retry of a creation would fail on the same cluster.
+            let is_write = |held: &&Held| held.needs_standby || !entry.created.is_empty();
+            if let Some(held) = entry.held.as_ref().filter(|held| is_write(held) && self.has_cluster()) {
                 if term == Some(held.term) {
                     return true;
                 }
