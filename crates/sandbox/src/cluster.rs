@@ -356,15 +356,16 @@ impl Cluster {
             let id = world.image.topics.get(topic).map(|topic| topic.id);
             for ((of, _), log) in world.brokers.iter_mut().flat_map(|broker| &mut broker.logs) {
                 if Some(*of) == id {
-                    log.compact(horizon, i64::MAX);
+                    log.compact(horizon, i64::MAX, 1);
                 }
             }
         });
     }
 
-    /// Runs the log cleaner once on all topics by their settings, as if the clock said `now_ms`.
-    pub fn clean(&self, now_ms: i64) {
-        self.shared.change(|world| world.clean(now_ms));
+    /// Runs the log cleaner once on all topics by their settings, as if the clock said `now_ms`. The last `active` batches of a log stand for
+    /// its active segment, which Kafka never reads for that.
+    pub fn clean(&self, now_ms: i64, active: usize) {
+        self.shared.change(|world| world.clean(now_ms, active));
     }
 
     /// The offsets of a partition's longest replica, also on a broker that is down.

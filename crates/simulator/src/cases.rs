@@ -171,7 +171,7 @@ const WORLD: &[Case] = &[
     case(
         "unclean-election-behind-a-failback",
         world,
-        &[KILL, RETURN, SWITCH, change(Change::DeepElection), DESTROY],
+        &[KILL, RETURN, SWITCH, QUIET, change(Change::DeepElection), DESTROY],
     ),
     case("unclean-election-on-a-standby", world, &[change(Change::UncleanElection(At::Standby)), DESTROY]),
     case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
@@ -182,6 +182,7 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
+    case("unclean-election-after-a-rejoin", world, &[SWITCH.pause(500), change(Change::DeepElection)]),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case(
@@ -195,6 +196,11 @@ const FAILING: &[Case] = &[
             MIGRATE.pause(0),
             MIGRATE,
         ],
+    ),
+    case(
+        "failover-before-a-group-goes-back",
+        |usual| Setup { is_replicated: false, latency: Duration::from_millis(10), ..plain(usual) },
+        &[SWITCH, KILL.fault(70, RESTART), RETURN.pause(80), KILL.fault(700, RESTART).pause(1_700), RETURN],
     ),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
     case(

@@ -7,6 +7,9 @@ pub(crate) const SHORT: Duration = Duration::from_secs(10);
 /// No record expires.
 pub(crate) const LONG: Duration = Duration::from_secs(3_600);
 
+/// A log loses up to so many offsets. They lie in its active segment, so no compaction has relied on them.
+pub(crate) const TAIL: usize = 6;
+
 /// Settings and deletions concern the topic `orders`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {

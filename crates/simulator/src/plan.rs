@@ -177,12 +177,21 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
             *ending = Ending::Killed;
         }
     }
-    // `old-cluster-fails-after-a-switch`, `migration-before-a-group-goes-back`
+    // `old-cluster-fails-after-a-switch`, `migration-before-a-group-goes-back`, `failover-before-a-group-goes-back`
     for at in 1..steps.len() {
         let goes_back =
             setup.is_one_log && !setup.is_replicated && matches!(steps[at - 1].event, Event::Return);
-        if matches!((steps[at].event, goes_back), (Event::LoseStandby { .. }, _) | (Event::Migrate, true)) {
+        if matches!(
+            (steps[at].event, goes_back),
+            (Event::LoseStandby { .. }, _) | (Event::Migrate | Event::Lose { .. }, true)
+        ) {
             steps[at - 1].pause += Duration::from_secs(4);
+        }
+    }
+    // `unclean-election-after-a-rejoin`
+    for at in (0..steps.len()).rev() {
+        if steps[at].event == Event::World(Change::DeepElection) {
+            steps.insert(at, Step::of(Event::Quiet));
         }
     }
     // `switch-points-fail-over-and-back`

@@ -149,10 +149,12 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
+        ("unclean-election-after-a-rejoin", REREAD),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),
         ("migration-before-a-group-goes-back", DUPLICATE),
+        ("failover-before-a-group-goes-back", DUPLICATE),
     ] {
         assert!(
             (0..SEARCHED).any(|seed| finds(&format!("--case {case} --seed {seed}"), violation)),

@@ -22,10 +22,12 @@ struct Record {
 impl ReplicaLog {
     /// Removes the records that a later one with the same key replaces, and the tombstones of batches before this timestamp.
     ///
-    /// It ends at the first batch with a timestamp above `newest`.
-    pub(crate) fn compact(&mut self, horizon: i64, newest: i64) {
+    /// It ends at the first batch with a timestamp above `newest`, and before the last `active` batches.
+    pub(crate) fn compact(&mut self, horizon: i64, newest: i64, active: usize) {
         let young = self.batches.iter().position(|batch| batch.max_timestamp > newest);
-        let active = self.batches.split_off(young.unwrap_or(self.batches.len().saturating_sub(1)));
+        let active = self
+            .batches
+            .split_off(young.unwrap_or(usize::MAX).min(self.batches.len().saturating_sub(active)));
         let all = self.batches.iter().filter_map(records).flatten();
         let latest: HashMap<Bytes, i64> =
             all.filter_map(|record| Some((record.key?, record.offset))).collect();

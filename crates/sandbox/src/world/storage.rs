@@ -17,12 +17,12 @@ impl World {
     }
 
     /// One run of the log cleaner on every replica.
-    pub(crate) fn clean(&mut self, now_ms: i64) {
+    pub(crate) fn clean(&mut self, now_ms: i64, active: usize) {
         let image = Arc::clone(&self.image);
         for topic in with_policy(&image, "compact") {
             let [horizon, newest] = ["delete.retention.ms", "min.compaction.lag.ms"]
                 .map(|key| now_ms.saturating_sub(limit(&image, topic, key).unwrap_or(0)));
-            self.logs_of(topic).for_each(|log| log.compact(horizon, newest));
+            self.logs_of(topic).for_each(|log| log.compact(horizon, newest, active));
         }
     }
 

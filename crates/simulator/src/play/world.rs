@@ -3,7 +3,7 @@
 use super::{PARTITIONS, Play, Scope};
 use crate::{
     applications::Topic,
-    change::{At, Change, LONG},
+    change::{At, Change, LONG, TAIL},
     log, observer,
     plan::Step,
     requests::Request,
@@ -12,7 +12,7 @@ use crate::{
 };
 use pointsman_sandbox::client::batch::Record;
 use pointsman_testkit::judge::{
-    self, Custody, Outcome, Write,
+    self, Custody,
     promises::{COPIED_WITHIN, Event, NOTICED_WITHIN, SETTINGS_WITHIN},
 };
 use std::{collections::HashSet, ops::Range, time::Duration};
@@ -27,8 +27,7 @@ const QUOTA: Duration = Duration::from_secs(7);
 const DELETED_WITHIN: Duration = Duration::from_secs(1);
 /// How long a standby keeps a wrong setting. The verdict has to show it before that.
 const WRONG_SETTING: Duration = Duration::from_secs(17);
-/// A log loses up to so many offsets.
-const TAIL: usize = 6;
+
 const DIRECT_RECORDS: usize = 5;
 /// A slow consumer is still behind when the copier would remove it.
 const BACKLOG: usize = 30;
@@ -300,11 +299,9 @@ impl Play {
     fn truncate_active(&mut self) -> Result<(), String> {
         let (cluster, topics) = (self.target(At::Active)?.cluster, self.followed.clone());
         let before = Vec::from_iter(topics.iter().map(|topic| self.offsets(cluster, topic)));
-        let since = sys::now();
         self.stage.machine.run_for(COPIED_WITHIN);
         self.burst();
         for (topic, kept) in topics.iter().zip(before) {
-            self.note_compacted(cluster, topic, since);
             let drawn = self.draw_ends(cluster, topic);
             self.elect(
                 cluster,
@@ -313,17 +310,6 @@ impl Play {
             );
         }
         Ok(())
-    }
-
-    /// Records that were written since then, and are compacted, can lose their offsets in an election too.
-    fn note_compacted(&self, cluster: &str, topic: &Topic, since: Duration) {
-        let held = self.stage.held(cluster, &topic.name);
-        let judge::Topic { writers, custody, .. } = &mut self.applications.day().topics[topic.index];
-        let is_recent = |write: &&Write| matches!(write.outcome, Outcome::Acknowledged(at) if at >= since);
-        let recent =
-            writers.iter().flat_map(|writer| &writer.writes).filter(is_recent).map(|write| &write.id);
-        custody
-            .note_truncation(sys::now(), recent.filter(|id| topic.is_table && !held.contains(*id)).cloned());
     }
 
     fn elect(&self, active: &str, topic: &Topic, ends: &[i64]) {

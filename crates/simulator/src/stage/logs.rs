@@ -1,7 +1,7 @@
 //! What the simulator reads from the brokers and does to them, past Pointsman.
 
 use super::{PATIENCE, Stage};
-use crate::{applications::id_in, setup::TOMBSTONES, sys};
+use crate::{applications::id_in, change::TAIL, setup::TOMBSTONES, sys};
 use pointsman_core::log::copy::{Fetched, FetchedBatch, Run};
 use pointsman_sandbox::{Action, Cluster, Injected};
 use pointsman_wire::{ApiKey, BatchHeader};
@@ -163,6 +163,6 @@ pub(super) async fn clean_up(cluster: Arc<Cluster>) {
         sleep(CLEAN_UP_INTERVAL).await;
         let now_ms = i64::try_from((sys::EPOCH + sys::now()).as_millis()).expect("a time of this age");
         cluster.expire(now_ms);
-        cluster.clean(now_ms);
+        cluster.clean(now_ms, TAIL);
     }
 }

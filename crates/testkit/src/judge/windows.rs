@@ -72,10 +72,13 @@ impl Evidence<'_> {
             return usize::MAX;
         }
         let truncations = self.truncations(&write.id, Effect::TruncatedAgain).count();
-        self.outages
+        let further = self
+            .outages
             .iter()
             .map(|outage| outage.new_offsets(write, at))
-            .fold(resends + truncations, usize::saturating_add)
+            .fold(resends, usize::saturating_add);
+        // An election can truncate each instance of the record.
+        further.saturating_add(1).saturating_mul(truncations + 1) - 1
     }
 
     /// The events with an effect that have taken a record from the active cluster.
