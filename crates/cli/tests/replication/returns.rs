@@ -387,3 +387,49 @@ fn direct_records_before_an_open_transaction_are_delivered_and_no_switch_goes_th
     world.client.until_read(ORDERS, "a b");
     assert!(world.command("switch --to primary").is_err());
 }
+
+#[test]
+fn compaction_on_the_standby_hides_no_difference_after_an_election() {
+    for (end, expected) in [(1, "k=0 new=0 next=0 a=2 last=0"), (2, "k=0 a=1 new=0 next=0 a=2 last=0")] {
+        let mut world = World::new(2).start();
+        world.client.create(TABLE.0, 1, COMPACTED);
+        ["k=0", "a=1", "a=2", "last=0"].iter().for_each(|word| world.append(TABLE, word));
+
+        world.restart(|world| {
+            world.clusters[SECONDARY].compact(TABLE.0);
+            world.clusters[PRIMARY].truncate(TABLE.0, 0, end);
+            world.direct[PRIMARY].write(TABLE, "new=0 next=0");
+        });
+
+        world.until_ready(SECONDARY);
+        world.switch(SECONDARY);
+        assert_eq!(world.client.read(TABLE), expected);
+    }
+}
+
+#[test]
+fn a_crash_does_not_undo_an_acknowledged_deletion_of_records() {
+    let mut world = World::copied(2, "a b");
+
+    world.client.delete_before(ORDERS, 1);
+    world.restart(|world| world.kill(PRIMARY));
+
+    world.until_active(SECONDARY);
+    assert_eq!(world.client.numbered(ORDERS), "1:b");
+}
+
+#[test]
+fn a_copy_goes_on_at_an_offset_whose_producer_id_a_misplaced_batch_has_fenced() {
+    let mut world = World::copied(2, "a");
+
+    world.restart(|world| {
+        // The id of a copy that is meant for offset 2, with a higher epoch than any place has.
+        let producer = Stamp { id: 1 << 59 | 2, epoch: i16::MAX - 1, sequence: 0 };
+        world.direct[SECONDARY].produce(ORDERS, batch("x", producer), None);
+    });
+    world.client.write(ORDERS, "b");
+
+    world.direct[SECONDARY].until_read(ORDERS, "a x b");
+    world.switch(SECONDARY);
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
+}

@@ -30,7 +30,7 @@ impl World {
     }
 
     /// Writes a record, and waits until all clusters have it. By then the copier has compared the settings.
-    fn append(&self, to: Partition<'_>, word: &str) {
+    pub(super) fn append(&self, to: Partition<'_>, word: &str) {
         self.client.write(to, word);
         self.direct.iter().for_each(|cluster| until_eq(|| cluster.read(to).ends_with(word), &true));
     }

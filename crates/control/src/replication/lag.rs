@@ -46,6 +46,7 @@ struct Common {
     is_same_topic: bool,
     unapplied: Option<&'static str>,
     commits_age: Option<Duration>,
+    now: Now,
 }
 
 /// The ends of a log that its copy has not reached, each with the time at which the first record after the former one was seen.
@@ -185,7 +186,13 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
             let mut own = before.remove(key).unwrap_or_default();
             partition.memory.lag = own.lag(&standing, now);
-            standing.evidence.lag = partition.memory.lag;
+            // A short copy that has begun anew is whole at once, and the records that it lacks are old.
+            let is_remade = log
+                .places(link.target.id)
+                .is_some_and(|places| matches!(places.spans(), [only] if only.real > 0));
+            let lacks_all = is_remade && standing.missing > 0 && standing.missing == standing.records;
+            standing.evidence.lag =
+                partition.memory.lag.max(if lacks_all { COPY_READY_LAG } else { Duration::ZERO });
             is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();
             standing.add_to(&mut topic, || {
                 common.reason(partition).map(|why| format!("partition {index}: {why}"))
@@ -206,6 +213,7 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
 impl Common {
     fn of(link: &Link, topic: &str) -> Self {
         Self {
+            now: link.now(),
             is_same_topic: link.is_up() && link.topic_ids(topic).is_some(),
             unapplied: link.policies().get(topic).and_then(|policy| policy.unapplied),
             commits_age: link.commits_copied.borrow().map(|at| link.now().saturating_sub(at)),
@@ -241,8 +249,10 @@ impl Standing {
         let evidence = Evidence {
             stage: places.map_or(Stage::Absent, Places::stage),
             needs_operator: partition.need().is_some(),
-            is_checked: is_checked && !partition.memory.needs_audit && common.is_same_topic && end.is_some(),
-            has_settings: common.unapplied.is_none(),
+            is_checked: is_checked && common.is_same_topic && end.is_some(),
+            has_settings: common.unapplied.is_none()
+                && !partition.memory.needs_audit
+                && common.now >= partition.doubted_until,
             lag: partition.memory.lag,
             commits_age: common.commits_age,
         };

@@ -14,6 +14,7 @@ use pointsman_core::{
         copy::{Cursor, Fetched, Packed, Packing},
         standby::Policy,
     },
+    support::error::INVALID_PRODUCER_EPOCH,
 };
 use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -473,8 +474,15 @@ impl Lane {
     /// `after`: the end of the copy with this batch.
     fn take_answer(&mut self, log: &Log, answer: Option<Result<i64, CallError>>, after: Cursor) {
         let Some(of) = self.partitions.get_mut(log) else { return };
-        if matches!(&answer, Some(Err(CallError::Code { code, .. })) if RUN_ENDED.contains(code)) {
-            self.link.edit(log, |known| known.cursor = Some(Cursor { run: None, ..of.cursor }));
+        if let Some(Err(CallError::Code { code, .. })) = &answer
+            && RUN_ENDED.contains(code)
+        {
+            self.link.edit(log, |known| {
+                known.cursor = Some(match (*code, of.cursor.run) {
+                    (INVALID_PRODUCER_EPOCH, None) => of.cursor.with_other_id(known.failures),
+                    _ => Cursor { run: None, ..of.cursor },
+                });
+            });
         }
         match self.link.target.part(answer) {
             Ok(offset) if offset == of.cursor.offset || !Rule::Placement.holds() => {

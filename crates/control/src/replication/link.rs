@@ -51,6 +51,8 @@ const LONGEST_RETRY: Duration = Duration::from_secs(2);
 /// The pause after a fault that needs an operator.
 pub(super) const RETRY_STOPPED: Duration = Duration::from_secs(10);
 
+/// Longer than the leader needs to compare the settings of a topic again.
+const DOUBTED: Duration = Duration::from_secs(15);
 /// How long the leader keeps a partition of another instance, unless it stores a place earlier.
 const TAKEN: Duration = Duration::from_secs(2);
 
@@ -399,9 +401,13 @@ impl Link {
     /// What the standby has compacted by another cleanup policy stays lost when that is corrected.
     pub(super) fn set_policy(&self, topic: &Arc<str>, policy: Policy) {
         let before = self.policies().insert(topic.clone(), policy).and_then(|before| before.unapplied);
-        if before == Some(CLEANUP_POLICY) && policy.unapplied != before && self.view().share.leads {
+        if before == Some(CLEANUP_POLICY) && policy.unapplied != before {
+            let leads = self.view().share.leads;
             let all = (topic.clone(), 0)..(topic.clone(), i32::MAX);
-            self.partitions().range_mut(all).for_each(|(_, partition)| partition.memory.needs_audit = true);
+            self.partitions().range_mut(all).for_each(|(_, partition)| match leads {
+                true => partition.memory.needs_audit = true,
+                false => partition.doubted_until = self.now() + DOUBTED,
+            });
         }
     }
 

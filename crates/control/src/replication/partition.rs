@@ -29,6 +29,8 @@ pub(super) struct Partition {
     /// A leader epoch that a lane has met before the topology had it.
     pub(super) seen_epoch: Option<i32>,
     pub(super) uncut: Option<Uncut>,
+    /// On a follower: until when the leader may not have seen that the copy needs an audit.
+    pub(super) doubted_until: Now,
     /// Until when the leader works on it in the place of another instance.
     pub(super) taken_until: Now,
     /// The largest batch that its topic takes, once a lane has had it.
@@ -90,6 +92,11 @@ impl Partition {
         }) {
             self.memory.note_store();
         }
+    }
+
+    /// Whether the standby has got other places since the last step.
+    pub(super) fn has_new_places(&self, log: &Log, standby: ClusterId) -> bool {
+        self.log.as_ref().is_some_and(|before| before.places(standby) != log.places(standby))
     }
 
     /// What an operator has to do.

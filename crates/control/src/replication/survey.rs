@@ -44,8 +44,8 @@ struct Survey {
     unconfigured: BTreeMap<Arc<str>, Fault>,
     /// Whether the standby has records of a former topic, as it has answered in this round.
     former_topics: BTreeMap<Arc<str>, Result<bool, Fault>>,
-    /// When the settings of each topic were last compared, with any outcome.
-    compared: BTreeMap<Arc<str>, Now>,
+    /// When the settings of each topic are compared next.
+    compare_at: BTreeMap<Arc<str>, Now>,
     /// The commits of scattered logs, once this round has needed them.
     entries: Option<Result<commits::Entries, Fault>>,
     settings_at: Now,
@@ -63,7 +63,7 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         configured: BTreeMap::new(),
         unconfigured: BTreeMap::new(),
         former_topics: BTreeMap::new(),
-        compared: BTreeMap::new(),
+        compare_at: BTreeMap::new(),
         begun: Now::ZERO,
         settings_at: Now::ZERO,
 
@@ -74,7 +74,12 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         // Nothing can be copied yet. After a failover, a list of many partitions would delay the clients that are going on.
         sleep(INTERVAL).await;
     }
+    let mut was_up = link.is_up();
     loop {
+        if std::mem::replace(&mut was_up, link.is_up()) != was_up {
+            // A standby that returns gets its settings before the copy goes on.
+            (survey.configured, survey.compare_at, survey.settings_at) = Default::default();
+        }
         survey.list();
         let mut pause = INTERVAL;
         if link.is_up() {
@@ -82,9 +87,6 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
             let next =
                 link.partitions().values().filter(|of| of.owner == Owner::Survey).map(|of| of.due).min();
             pause = next.map_or(pause, |next| next.saturating_sub(link.now()).min(pause));
-        } else {
-            // A standby that returns gets its settings before the copy goes on.
-            survey.configured.clear();
         }
         survey.compare_settings().await;
         rest(&link, pause).await;
@@ -138,6 +140,10 @@ impl Survey {
             let owner = if link.owns(&view, log, of) { Owner::Survey } else { Owner::Peer };
             if owner != of.owner || (owner == Owner::Peer && of.due <= link.now()) {
                 (of.owner, of.due, of.cursor, of.fault, of.alarm) = (owner, Now::ZERO, None, None, None);
+            } else if of.fault.is_some() && of.has_new_places(&link.log(log), link.target.id) {
+                // That is what it has waited for. After a long pause, retention could have overtaken the new place too.
+                of.follow(&link.log(log), link.target.id);
+                (of.due, of.failures) = (Now::ZERO, 0);
             }
         }
         drop(partitions);

@@ -54,14 +54,14 @@ impl Survey {
         self.settings_at = now + PAUSE;
         link.refusals.expire(&link.progress.borrow().topics, now);
         let topology = link.source.cluster.topology.load();
-        self.compared.retain(|topic, _| topology.topics.contains_key(topic));
+        self.compare_at.retain(|topic, _| topology.topics.contains_key(topic));
         let is_own = |topic: &&Arc<str>| match view.share.has_commits() {
             true => view.has_settings_copied(topic) && (link.is_up() || view.topics.has_ledger(topic)),
             false => link.is_up() && self.configured.contains_key(*topic),
         };
         let all =
-            topology.topics.keys().filter(is_own).map(|topic| (self.compared.get(topic).copied(), topic));
-        let mut due = Vec::from_iter(all.filter(|(at, _)| at.is_none_or(|at| at + INTERVAL <= now)));
+            topology.topics.keys().filter(is_own).map(|topic| (self.compare_at.get(topic).copied(), topic));
+        let mut due = Vec::from_iter(all.filter(|(at, _)| at.is_none_or(|at| at <= now)));
         due.sort();
         let due = Vec::from_iter(
             due.into_iter().take(SETTINGS_ROUND).map(|(_, topic)| (topic.clone(), Reach::of(&link, topic))),
@@ -78,7 +78,11 @@ impl Survey {
     async fn compare(&mut self, topics: Vec<(Arc<str>, Reach)>) {
         let (now, mut outcomes) = (self.link.now(), Box::pin(self.topics.configure(topics.clone())).await);
         for (topic, reach) in topics {
-            self.compared.insert(topic.clone(), now);
+            let is_open = match outcomes.get(&topic) {
+                Some(Ok(settings)) => settings.unapplied.is_some() && !self.link.view().share.leads,
+                outcome => matches!(outcome, Some(Err(Fault::Transient(_)))),
+            };
+            self.compare_at.insert(topic.clone(), now + if is_open { PAUSE } else { INTERVAL });
             match outcomes.remove(&topic).filter(|_| reach == Reach::Both) {
                 Some(Ok(settings)) => {
                     self.link.set_policy(&topic, settings.policy());

@@ -62,6 +62,8 @@ pub struct ForeignRecords {
     /// The records before this number were delivered.
     delivered: i64,
     has_older_match: bool,
+    /// The log has had another record at one of these numbers. Before that, compaction may hide that both still agree.
+    has_differed: bool,
     /// The number of records in the log that were compared.
     searched: usize,
 }
@@ -91,6 +93,7 @@ impl ForeignRecords {
             keys,
             delivered: place.first,
             has_older_match: false,
+            has_differed: false,
             searched: 0,
         }
     }
@@ -112,6 +115,10 @@ impl ForeignRecords {
     /// Takes a record of the log, and the producer of its batch.
     fn cover(&mut self, record: &Record<'_>, number: i64, producer: i64) {
         let (records, notes, is_behind) = (&self.read.records, &self.notes, number >= self.tail.shared);
+        self.has_differed |=
+            records.binary_search_by_key(&number, |late| late.number).is_ok_and(|at| !records[at].is(record));
+        let precedes =
+            |late: &Late| !self.has_differed && number < late.number && record.timestamp < late.timestamp;
         // Another standby may have delivered the same copies, but not the same direct writes.
         let concerns = |at: usize| !run::is_foreign(producer) || Run::is_of_copier(notes[at].producer);
         // Two producers can write equal records, so a client's counts only for one that it may have resent.
@@ -120,7 +127,8 @@ impl ForeignRecords {
         let equal = self.unseen.get_mut(&(record.timestamp, crc32c(record.content)));
         let equal = equal.and_then(|all| all.pop_front_if(|at| is_equal(*at) && Rule::Stray.holds()));
         let replaced = record.key().and_then(|key| self.keys.get(key).copied()).filter(|at| {
-            let is_later = notes[*at].is_old && is_behind && !run::is_foreign(producer);
+            let is_later =
+                notes[*at].is_old && is_behind && !run::is_foreign(producer) && !precedes(&records[*at]);
             concerns(*at) && (is_later || record.timestamp > records[*at].timestamp)
         });
         self.searched += 1;

@@ -72,6 +72,13 @@ impl Cursor {
         })
     }
 
+    /// The same end in a run that would have begun earlier. A misplaced batch can have left a higher epoch for the id of this offset.
+    #[must_use]
+    pub fn with_other_id(self, attempts: u32) -> Self {
+        let start = (self.offset - 1 - i64::from(attempts % 1_000)).max(0);
+        Self { run: Some(Run { start, has_fillers: true }), ..self }
+    }
+
     /// Addresses a batch to the end of the copy, and moves behind it.
     pub fn append(&mut self, batch: Vec<u8>, count: i32, has_fillers: bool) -> Bytes {
         let run = self

@@ -63,11 +63,10 @@ impl Facts {
 
     fn cursor(&self, places: &Places) -> Asked<Cursor> {
         let fresh = Cursor { offset: self.target.end, run: None, shift: places.shift().unwrap_or(0) };
-        // The broker has ended the last run, or there is none.
-        if self.cursor == Some(fresh)
-            || self.target.is_empty()
-            || places.open().is_none_or(|open| open.real >= fresh.offset)
-        {
+        if let Some(known) = self.cursor.filter(|known| Cursor { run: None, ..*known } == fresh) {
+            // The broker may have ended the last run.
+            return Ok(if self.target.is_empty() { fresh } else { known });
+        } else if self.target.is_empty() || places.open().is_none_or(|open| open.real >= fresh.offset) {
             return Ok(fresh);
         }
         Ok(match self.probe(Role::Standby, fresh.offset - 1)?.origin(Some(fresh.shift)) {
