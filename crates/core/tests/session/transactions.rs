@@ -151,7 +151,7 @@ fn a_commit_that_a_switch_left_in_doubt_fences_its_producer() {
 
 #[test]
 fn a_commit_is_in_doubt_until_it_is_answered_for_good() {
-    for (error, expected) in [(0, 120), (48, 120), (51, 90), (16, 90)] {
+    for (error, expected) in [(0, 0), (48, 120), (51, 90), (16, 90)] {
         let mut rig = rig();
         rig.ask(END_TXN, 5, &end(5, true));
         let sent = rig.sent_one();
@@ -160,6 +160,33 @@ fn a_commit_is_in_doubt_until_it_is_answered_for_good() {
         rig.switch();
         rig.ask(END_TXN, 5, &end(5, true));
         assert_eq!(rig.reply().i16("ErrorCode"), expected, "after {error}");
+    }
+}
+
+#[test]
+fn a_resent_commit_gets_its_answer_again_unless_the_next_transaction_has_begun() {
+    for (version, next_epoch, has_begun, expected) in [(5, 4, false, 0), (3, 3, false, 0), (3, 3, true, 59)] {
+        let mut rig = rig();
+        rig.ask(END_TXN, version, &end(5, true));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ProducerId", 5).with("ProducerEpoch", next_epoch));
+        let first = rig.reply();
+        if has_begun {
+            rig.ask(ADD_OFFSETS, 3, &of(5).with("GroupId", "g"));
+            let sent = rig.sent_one();
+            rig.answer(&sent, &Struct::new());
+            rig.reply();
+        }
+        rig.switch();
+
+        rig.ask(END_TXN, version, &end(5, true));
+
+        let again = rig.reply();
+        assert_eq!(
+            (again.i16("ErrorCode"), again.i16("ProducerEpoch")),
+            (expected, first.i16("ProducerEpoch"))
+        );
+        assert!(rig.sent().is_empty());
     }
 }
 
