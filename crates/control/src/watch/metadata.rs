@@ -16,7 +16,7 @@ use pointsman_core::{
         topology::{Observation, Partition, TopologyCell},
     },
     config::Address,
-    limits::{ALL_TOPICS_INTERVAL, ALL_TOPICS_SHARE, METADATA_GAP, STALE_TOPICS},
+    limits::{ALL_TOPICS_INTERVAL, ALL_TOPICS_SHARE, MANY_PARTITIONS, METADATA_GAP, STALE_TOPICS},
 };
 use pointsman_socket::Dialer;
 use std::{
@@ -210,7 +210,11 @@ impl Task {
                     if let Some((broker, api_versions, observation)) = self.refresh(&[]).await {
                         report(self.take(broker, api_versions, &observation, begun));
                         poll = asked + ALL_TOPICS_INTERVAL;
-                        rest = Instant::now() + asked.elapsed() * (ALL_TOPICS_SHARE - 1);
+                        // A short list is slow only because a broker has stalled.
+                        let partitions: usize =
+                            observation.topics.iter().map(|topic| topic.partitions.len()).sum();
+                        let longest = if partitions > MANY_PARTITIONS { ALL_TOPICS_INTERVAL } else { RETRY };
+                        rest = Instant::now() + longest.min(asked.elapsed() * (ALL_TOPICS_SHARE - 1));
                     }
                 }
             }
