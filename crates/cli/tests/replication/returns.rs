@@ -207,6 +207,21 @@ fn nor_does_it_in_a_fleet_whose_standby_is_down() {
 }
 
 #[test]
+fn a_cut_is_found_after_a_crash_although_the_log_has_grown_back() {
+    let mut world = World::copied(2, "a");
+    world.client.write(ORDERS, "lost");
+    world.switch(SECONDARY);
+    world.until_ready(PRIMARY);
+
+    world.restart(|world| {
+        world.clusters[SECONDARY].truncate(ORDERS.0, 0, 1);
+        world.direct[SECONDARY].write(ORDERS, "b c");
+    });
+
+    until_eq(|| world.client.read_from(ORDERS, 2), &"b c lost");
+}
+
+#[test]
 fn a_late_value_does_not_bring_back_a_key_whose_tombstone_has_expired() {
     let world = World::new(2).start();
     world.client.create(TABLE.0, 1, &[COMPACTED[0], ("delete.retention.ms", "1")]);

@@ -10,6 +10,7 @@ use super::{
 use crate::kafka::{Log, admin::offsets::Epochs};
 use pointsman_core::{
     fleet::facts::Fact,
+    limits::COPY_PROBES,
     log::{self, Places, Rule},
 };
 use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
@@ -61,6 +62,33 @@ pub(super) fn exclude(link: &Link, key: &Log, epoch: i32) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Fails if a copy differs before the open span, from the number on at which the present leader epoch begins. Nobody had checked the former
+/// leader then, and the log has grown back.
+pub(super) async fn exclude_at(
+    link: &Link,
+    brokers: &mut Brokers,
+    key: &Log,
+    number: i64,
+) -> Result<(), Fault> {
+    let (log, current) = (link.log(key), link.source.leader_epoch(key));
+    if number >= log.open().first || !log.can_be_cut() || current <= 0 || !is_watched(link, &key.0) {
+        return Ok(());
+    }
+    let (side, mut admin) = brokers.admin(link.source.leader(key)?).await?;
+    let asked = [(key.clone(), Epochs { wanted: current - 1, current })];
+    let begin = side.part(side.ask(admin.epoch_ends(&asked)).await?.remove(key))?;
+    let [first, differing] =
+        [log.written(side.id, begin), number].map(|number| log.rest_from(number, |_| 0).first);
+    // In a table the comparison errs by the compacted records before the cut.
+    let margin = if link.view().topics.is_table(&key.0) { COPY_PROBES } else { 0 };
+    if (0..log.open().real).contains(&begin)
+        && usize::try_from(first - differing).is_ok_and(|distance| distance <= margin)
+    {
+        link.edit(key, |known| known.uncut = Some(Uncut { first: log.open().first, epoch: current - 1 }));
+    }
+    exclude(link, key, current)
+}
+
 /// Whether the active cluster has the topic that its log refers to.
 fn is_watched(link: &Link, topic: &str) -> bool {
     let id = link.around.view.borrow().topics.id(link.source.id, topic);
@@ -107,10 +135,14 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
         let is_cut = |end| is_same && (0..log.open().real).contains(&end);
         let note =
             |epoch| link.edit(key, |known| known.uncut = Some(Uncut { first: log.open().first, epoch }));
-        match ends.remove(key) {
+        let answer = ends.remove(key);
+        if matches!(answer, Some(Ok(end)) if is_cut(end)) {
+            link.note_difference();
+        }
+        match answer {
             // No leader cuts its own epoch, so all records of that one are new.
             Some(Ok(end)) if is_cut(end) && epochs.wanted == epochs.current && epochs.current > 0 => {
-                note(epochs.current - 1)
+                note(epochs.current - 1);
             }
             Some(Ok(end)) if is_cut(end) && !link.view().share.leads => {
                 let fact =

@@ -34,7 +34,7 @@ use std::{
     num::NonZero,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -221,6 +221,8 @@ pub(super) struct Link {
     pub(super) target: Side,
     pub(super) around: Around,
     pub(super) started: Now,
+    /// When it last found that the clusters differ, in Unix time.
+    pub(super) differed_ms: AtomicU64,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
     partitions: Mutex<BTreeMap<Log, Partition>>,
@@ -288,6 +290,7 @@ impl Link {
         Self {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
             started: around.clock.now(),
+            differed_ms: 0.into(),
             has_stopped: false.into(),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),
@@ -345,6 +348,11 @@ impl Link {
             .filter(|places| places.stage() == Stage::Following)?
             .open()
             .copied()
+    }
+
+    /// The standby no longer protects, although the decision that it has left may not be stored yet.
+    pub(super) fn note_difference(&self) {
+        self.differed_ms.store(Clock::unix_ms(), Ordering::Relaxed);
     }
 
     /// Whether both clusters answer.

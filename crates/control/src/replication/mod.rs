@@ -42,12 +42,15 @@ pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Request, Side, View, Vote};
 pub(crate) use share::Share;
 
-use crate::kafka::Log;
+use crate::{clock::Clock, kafka::Log};
 use link::Link;
 use pointsman_core::{
     cluster::Cluster, cluster::LogOffsets, fleet::InUse, limits::ENDS_WAIT, log::ClusterId,
 };
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use synchronous::Staging;
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
@@ -116,6 +119,7 @@ impl Copier {
         let link = &self.0;
         if active == link.source.id && link.log(log).open().first == first {
             link.edit(log, |known| known.uncut = Some(partition::Uncut { first, epoch }));
+            link.note_difference();
             (link.source.look_up)(std::slice::from_ref(&log.0));
         }
     }
@@ -155,10 +159,15 @@ impl Copier {
         self.0.stopped_topics()
     }
 
-    /// Whether it has run since this Unix time, or for long enough to have found the flaws of its copy, and heard of those that others find.
-    pub(crate) fn knows_flaws_since(&self, ms: u64) -> bool {
-        let link = &self.0;
-        link.around.clock.unix_ms_at(link.started) <= ms || link.now() >= link.started + lag::JUDGED_AFTER
+    /// Whether it can vouch for a standby that came into sync at this Unix time. A new copier first has to find flaws, and to hear of others.
+    pub(crate) fn vouches_since(&self, ms: u64) -> bool {
+        let (link, differed) = (&self.0, self.0.differed_ms.load(Ordering::Relaxed));
+        let is_informed = link.around.clock.unix_ms_at(link.started) <= ms
+            || link.now() >= link.started + lag::JUDGED_AFTER;
+        // A difference that lasts is found again.
+        is_informed
+            && (differed < ms
+                || Duration::from_millis(Clock::unix_ms().saturating_sub(differed)) > lag::JUDGED_AFTER)
     }
 
     /// Whether a planned switch would have to wait only briefly.

@@ -136,7 +136,7 @@ impl ChainLogs {
             Fact::Cut((active, topic, index), first, epoch) => {
                 self.copiers.running.iter().for_each(|copier| {
                     copier.learn_cut(ClusterId(*active), &(topic.clone(), *index), *first, *epoch);
-                })
+                });
             }
             Fact::Overdue(term, standby, why) => {
                 drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()));

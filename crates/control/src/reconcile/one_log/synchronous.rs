@@ -124,7 +124,7 @@ impl Chain {
         };
         let protects = |name: &Arc<str>| {
             let both = self.in_sync_since(name).zip(logs.copiers.to(name));
-            both.is_some_and(|(since, copier)| copier.knows_flaws_since(since) && !is_flawed(copier))
+            both.is_some_and(|(since, copier)| copier.vouches_since(since) && !is_flawed(copier))
         };
         Some(Protection {
             protected: self.clusters.iter().any(protects),

@@ -40,6 +40,9 @@ impl Survey {
                 return Err(Fault::Transient("the leader has to store a new place".into()));
             }
             Step::Store { places, kept, cause } => {
+                if let Some(Cause::Differs(number)) = cause {
+                    cuts::exclude_at(&link, &mut self.source, key, number).await?;
+                }
                 cause.inspect(|cause| report(&link, subject, *cause));
                 link.edit(key, |partition| (partition.cursor, partition.taken_until) = (None, Now::ZERO));
                 let (log, before) = (key.clone(), facts.log.clone());
@@ -161,6 +164,7 @@ fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &
     };
     if let Some((synchronous, marks)) = link.synchronous.as_ref().filter(|_| proved < before.mark) {
         marks.forget(|(partition, _)| partition == key);
+        link.note_difference();
         let why =
             format!("partition {} of topic {}: the clusters differ from offset {proved} on", key.1, key.0);
         (link.around.ask)(Request::Vote(synchronous.term, link.target.id, Vote::Behind(why)));

@@ -184,7 +184,7 @@ impl Numbers {
                 && (key, event.field.id) == (ApiKey::FETCH, fetch::RESPONSES_PARTITIONS_ERROR_CODE)
                 && self.awaits_span(scan, cx) == Some(true) =>
             {
-                bytes.copy_from_slice(&NOT_LEADER_OR_FOLLOWER.to_be_bytes())
+                bytes.copy_from_slice(&NOT_LEADER_OR_FOLLOWER.to_be_bytes());
             }
             _ => {}
         }
