@@ -97,6 +97,18 @@ const RARE: &[Case] = &[
         |usual| Setup { has_transactions: true, ..world(usual) },
         &[Step::of(Event::LoseCommitAnswer).pause(0), SWITCH],
     ),
+    case(
+        "migration-after-a-failback",
+        |usual| Setup { is_replicated: false, fails_back: true, ..crossed(usual) },
+        &[
+            MIGRATE,
+            Step::of(Event::Lose { chain: 1, ending: Ending::Hangs }).pause(270),
+            RETURN.pause(0),
+            MIGRATE.pause(0),
+            MIGRATE.pause(0),
+            MIGRATE,
+        ],
+    ),
     case("tombstones-expire", plain, &[LOSE_STANDBY.pause(80_000), RETURN, SWITCH]),
     case("migration-with-a-lag", mesh, &[MIGRATE.lag(700).pause(6_000), DESTROY]),
     case(
@@ -185,18 +197,6 @@ const FAILING: &[Case] = &[
     case("unclean-election-after-a-rejoin", world, &[SWITCH.pause(500), change(Change::DeepElection)]),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
-    case(
-        "migration-before-a-group-goes-back",
-        |usual| Setup { is_replicated: false, fails_back: true, ..crossed(usual) },
-        &[
-            MIGRATE,
-            Step::of(Event::Lose { chain: 1, ending: Ending::Hangs }).pause(270),
-            RETURN.pause(0),
-            MIGRATE.pause(0),
-            MIGRATE.pause(0),
-            MIGRATE,
-        ],
-    ),
     case(
         "failover-before-a-group-goes-back",
         |usual| Setup { is_replicated: false, latency: Duration::from_millis(10), ..plain(usual) },

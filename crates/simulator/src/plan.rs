@@ -177,14 +177,12 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
             *ending = Ending::Killed;
         }
     }
-    // `old-cluster-fails-after-a-switch`, `migration-before-a-group-goes-back`, `failover-before-a-group-goes-back`
+    // `old-cluster-fails-after-a-switch`, `failover-before-a-group-goes-back`
     for at in 1..steps.len() {
         let goes_back =
             setup.is_one_log && !setup.is_replicated && matches!(steps[at - 1].event, Event::Return);
-        if matches!(
-            (steps[at].event, goes_back),
-            (Event::LoseStandby { .. }, _) | (Event::Migrate | Event::Lose { .. }, true)
-        ) {
+        if matches!((steps[at].event, goes_back), (Event::LoseStandby { .. }, _) | (Event::Lose { .. }, true))
+        {
             steps[at - 1].pause += Duration::from_secs(4);
         }
     }

@@ -78,6 +78,7 @@ fn rare_coincidences_have_no_violation() {
         "former-chain-is-destroyed-twice",
         "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
+        "migration-after-a-failback",
         "commit-resent-after-a-switch",
         "new-values-meet-late-ones",
     ] {
@@ -153,7 +154,6 @@ fn the_open_faults_are_still_found() {
         ("old-cluster-fails-after-a-switch", REREAD),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),
-        ("migration-before-a-group-goes-back", DUPLICATE),
         ("failover-before-a-group-goes-back", DUPLICATE),
     ] {
         assert!(

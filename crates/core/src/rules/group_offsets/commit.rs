@@ -12,7 +12,7 @@ use crate::{
     config::Replication,
     groups::reported::Reported,
     limits::STANDBY_TIMEOUT,
-    log::{self, ClusterId, Generation, Log, Member, Position, Rule},
+    log::{self, ClusterId, Generation, Log, Member, Position, Rule, migration::Placement},
     producers::{
         holders::Identity,
         pending::{Offset, Pending},
@@ -483,6 +483,14 @@ impl Committer {
         next.is_some()
     }
 
+    /// The generation that counts as that of the member's join. The spans that another chain has handed over can have a newer one than this
+    /// chain, for which nobody rejoins. A commit must speak of their cluster, because the entry there belongs to that other chain.
+    fn joined_for(&self, topic: &str, newest: Generation, one_log: &OneLog) -> Option<Generation> {
+        let joined = self.joined?;
+        let is_shared = || one_log.migrated.get(topic).is_some_and(Placement::shares_clusters);
+        Some(if (one_log.generation()..newest).contains(&joined) && is_shared() { newest } else { joined })
+    }
+
     /// The position that the committer received for the partition; `None`: it has to join again.
     fn reported(
         &self,
@@ -505,7 +513,8 @@ impl Committer {
             let same = here.filter(|reported| reported.member.generation == newest && !reported.is_new);
             return Some(same.unwrap_or_else(|| new(newest, at.number)));
         }
-        let is_over = self.joined.is_some_and(|joined| {
+        let joined = self.joined_for(topic, newest, one_log);
+        let is_over = joined.is_some_and(|joined| {
             // The partition has another owner since.
             let reported = [here, known(&cx.active.cluster.name)].into_iter().flatten();
             joined < one_log.generation()
@@ -522,13 +531,12 @@ impl Committer {
         // With the generation of a position from before it joined, its commit would lose against those made since. That generation is needed
         // only if it must keep the member from speaking of a cluster.
         let is_outdated = |reported: &Reported| {
-            !at.siding
-                && self.joined.is_some_and(|joined| (back..joined).contains(&reported.member.generation))
+            !at.siding && joined.is_some_and(|joined| (back..joined).contains(&reported.member.generation))
         };
         let Some(mut reported) = here.filter(|reported| !is_outdated(reported)) else {
             // It received its position before the first switch, from a former process, or after it had to join again.
-            let is_known = self.joined.is_some() || one_log.clusters.joining.is_none();
-            return (is_known && !at.siding).then(|| new(self.joined.unwrap_or(newest), 0));
+            let is_known = joined.is_some() || one_log.clusters.joining.is_none();
+            return (is_known && !at.siding).then(|| new(joined.unwrap_or(newest), 0));
         };
         if reported.is_new && at.number < reported.member.began {
             // It did not begin at the end.
