@@ -108,7 +108,7 @@ pub struct LateRecords {
     delivered: i64,
     /// A record with a later timestamp was written directly, so it can be newer than one in the log.
     direct_ms: i64,
-    /// Copies and deliveries, by timestamp and checksum. A failover back or a resend can bring their originals into the log.
+    /// Those that were deliveries themselves, by timestamp and checksum. A failover back can bring their originals into the log.
     repeats: BTreeMap<(i64, u32), VecDeque<usize>>,
     /// The numbers of those whose originals are there.
     returned: BTreeSet<i64>,
@@ -222,7 +222,9 @@ impl Owed for LateRecords {
             return Ok(());
         }
         let codec = batch.codec()?;
-        let is_repeat = self.keys.is_none() && Run::is_of_copier(batch.header.producer_id);
+        let is_repeat = self.keys.is_none()
+            && Run::is_of_copier(batch.header.producer_id)
+            && Run::of(&batch.header).is_none();
         batch.each(|record| {
             if (next..self.place.end).contains(&record.offset) && !is_filler(record) {
                 let number = self.place.number(record.offset);
@@ -248,8 +250,8 @@ impl Owed for LateRecords {
     }
 
     fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
-        let may_be_original = span.end != OPEN || !Run::is_of_copier(batch.header.producer_id);
-        if batch.is_committed && may_be_original && !self.repeats.is_empty() {
+        // In the open span an equal record may be a new one.
+        if batch.is_committed && span.end != OPEN && !self.repeats.is_empty() {
             self.note_originals(batch, span)?;
         }
         let former = run::late_end(&batch.header);

@@ -164,3 +164,13 @@ fn a_delivery_is_not_repeated_when_a_failover_back_has_brought_its_original() {
     late.batches(200).unwrap().iter().for_each(|batch| first.produce(batch));
     assert_eq!(keys(&first), b"abc");
 }
+
+#[test]
+fn an_equal_new_record_does_not_stand_for_a_late_copy() {
+    let (tail, mut active) = (Partition::of(b"a").copy(0..OPEN, PACKING, 9), Partition::of(b"a"));
+    assert_eq!(contents(&seen(&tail.shown())), contents(&seen(&active.shown())));
+
+    deliver(read(&tail, FIRST, false), &mut active, usize::MAX);
+
+    assert_eq!(keys(&active), b"aa");
+}
