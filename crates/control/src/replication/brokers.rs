@@ -220,8 +220,8 @@ impl Brokers {
         while !offsets.is_empty() {
             let fetched = self.read_on(log, offsets.start, only_committed).await?;
             let batches = fetched.batches()?;
-            offsets.start =
-                batches.last().ok_or_else(|| self.side.transient("its records cannot be read"))?.end();
+            let next = batches.last().map(FetchedBatch::end).filter(|next| *next > offsets.start);
+            offsets.start = next.ok_or_else(|| self.side.transient("its records cannot be read"))?;
             batches.iter().filter(|batch| batch.header.base_offset < offsets.end).try_for_each(&mut visit)?;
         }
         Ok(())
