@@ -28,6 +28,13 @@ impl<'a> Record<'a> {
     pub fn key(&self) -> Option<&'a [u8]> {
         with_length(self.content)
     }
+
+    /// Whether its value is null.
+    #[must_use]
+    pub fn is_tombstone(&self) -> bool {
+        let (key, mut rest) = (self.key().map_or(0, <[u8]>::len), self.content);
+        varint(&mut rest).and_then(|_| varint(&mut rest.get(key..)?)) == Some(-1)
+    }
 }
 
 /// A batch without a producer, whose one record has this value (below 2 GiB) and no key.

@@ -171,7 +171,7 @@ impl ChainLogs {
         let log = logs.get_mut(usize::try_from(*partition).ok()?).filter(|log| log.open() == open)?;
         *log = log.after_cut(kept, *copied, seconds)?;
         tracing::warn!(cluster = &*self.name(open.cluster), %topic, partition,
-"the active cluster has lost its records from offset {} on, as in an unclean election; offsets jump as at a failover", kept.end);
+            "the active cluster has lost its records from offset {} on, as in an unclean election; offsets jump as at a failover", kept.end);
         log.all_places().iter().for_each(|places| self.sync.note_emptied(places.cluster, topic));
         self.logs.set(topic.clone(), logs.into());
         Some(())

@@ -7,7 +7,7 @@
 
 use super::super::link::Fault;
 use pointsman_core::{log::OPEN, observe::replication::FindingKind};
-use pointsman_wire::record::{Record, varint};
+use pointsman_wire::record::Record;
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
@@ -161,15 +161,12 @@ fn only_on(side: usize, number: i64) -> Outcome {
 
 impl Digest {
     pub(super) fn of(number: i64, record: &Record<'_>) -> Self {
-        let (key, mut rest) = (record.key(), record.content);
-        let value_length =
-            varint(&mut rest).and_then(|_| varint(&mut rest.get(key.map_or(0, <[u8]>::len)..)?));
         Self {
             number,
             timestamp: record.timestamp,
-            key: key.map(|key| HASHER.hash_one(key)),
+            key: record.key().map(|key| HASHER.hash_one(key)),
             content: HASHER.hash_one(record.content),
-            is_tombstone: value_length == Some(-1),
+            is_tombstone: record.is_tombstone(),
         }
     }
 

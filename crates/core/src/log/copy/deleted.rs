@@ -3,7 +3,7 @@
 //! Compaction removes the last value of a key only for a newer record. So a key is deleted if it had a value, and the log has no record of it.
 
 use super::fetched::{BadBatch, FetchedBatch};
-use pointsman_wire::record::{Record, varint};
+use pointsman_wire::record::Record;
 use std::{collections::BTreeSet, ops::Range};
 
 /// It takes the standby's records before the late ones, and then those of the log.
@@ -18,7 +18,7 @@ impl DeletedKeys {
         offsets: &Range<i64>,
         is_due: impl Fn(&[u8]) -> bool,
     ) -> Result<(), BadBatch> {
-        each_key(batch, offsets, |key, record| match is_due(key) && has_value(record) {
+        each_key(batch, offsets, |key, record| match is_due(key) && !record.is_tombstone() {
             true => _ = self.0.insert(key.into()),
             false => _ = self.0.remove(key),
         })
@@ -49,10 +49,4 @@ fn each_key(
         }
         Ok(())
     })
-}
-
-fn has_value(record: &Record<'_>) -> bool {
-    let mut rest = record.content;
-    let behind_key = varint(&mut rest).and_then(|length| rest.get(usize::try_from(length).ok()?..));
-    behind_key.and_then(|mut rest| varint(&mut rest)).is_some_and(|length| length >= 0)
 }

@@ -1,8 +1,8 @@
 //! Transactions over a switch: a producer without an open one is given an id of the active cluster, and notices nothing.
 //!
 //! Requests of transactions that began on another cluster never reach the active one. An abort succeeds: that cluster has nothing to
-//! abort, and the other one aborts at the transaction's time-out, or when the transactional id comes back to it. So does a resent commit that
-//! is known to have succeeded. Everything else is refused, so that nothing of the transaction is committed.
+//! abort, and the other one aborts at the transaction's time-out, or when the transactional id comes back to it. A resent commit that is
+//! known to have succeeded gets its answer again. Everything else is refused, so that nothing of the transaction is committed.
 
 use crate::{
     Now,
