@@ -185,6 +185,7 @@ const WORLD: &[Case] = &[
         world,
         &[KILL, RETURN, SWITCH, QUIET, change(Change::DeepElection), DESTROY],
     ),
+    case("unclean-election-after-a-rejoin", world, &[SWITCH.pause(500), change(Change::DeepElection)]),
     case("unclean-election-on-a-standby", world, &[change(Change::UncleanElection(At::Standby)), DESTROY]),
     case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
 ];
@@ -194,7 +195,6 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
-    case("unclean-election-after-a-rejoin", world, &[SWITCH.pause(500), change(Change::DeepElection)]),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case(

@@ -186,12 +186,6 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
             steps[at - 1].pause += Duration::from_secs(4);
         }
     }
-    // `unclean-election-after-a-rejoin`
-    for at in (0..steps.len()).rev() {
-        if steps[at].event == Event::World(Change::DeepElection) {
-            steps.insert(at, Step::of(Event::Quiet));
-        }
-    }
     // `switch-points-fail-over-and-back`
     for at in (0..steps.len()).rev().filter(|_| setup.strands_records()) {
         if let Event::Switch { chain, .. } | Event::Lose { chain, .. } = steps[at].event {

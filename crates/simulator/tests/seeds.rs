@@ -118,6 +118,7 @@ fn no_change_on_the_clusters_has_a_violation() {
         "unclean-election",
         "unclean-election-behind-a-failover",
         "unclean-election-behind-a-failback",
+        "unclean-election-after-a-rejoin",
         "unclean-election-on-a-standby",
         "fetch-quota",
     ] {
@@ -150,7 +151,6 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
-        ("unclean-election-after-a-rejoin", REREAD),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),

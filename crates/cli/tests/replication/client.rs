@@ -23,7 +23,7 @@ const FIND_COORDINATOR: Api = (10, 2);
 const FETCH: Api = (1, 11);
 const LIST_OFFSETS: Api = (2, 5);
 const METADATA: Api = (3, 12);
-const OFFSET_COMMIT: Api = (8, 5);
+const OFFSET_COMMIT: Api = (8, 6);
 const OFFSET_FETCH: Api = (9, 5);
 const JOIN_GROUP: Api = (11, 3);
 const HEARTBEAT: Api = (12, 2);
@@ -159,6 +159,14 @@ impl Client {
         answer.structs("Topics").next().expect("the topic").uuid("TopicId")
     }
 
+    pub(super) fn leader_epoch(&self, (topic, index): Partition<'_>) -> i32 {
+        let answer = self.call(METADATA, &Struct::new().with("Topics", vec![named(topic)]));
+        let mut all = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+        all.find(|partition| partition.i32("PartitionIndex") == index)
+            .expect("the partition")
+            .i32("LeaderEpoch")
+    }
+
     /// Commits without joining the group.
     pub(super) fn commit(&self, group: &str, of: Partition<'_>, offset: i64) {
         self.call(
@@ -169,9 +177,24 @@ impl Client {
 
     /// The same with metadata.
     pub(super) fn commit_with(&self, group: &str, of: Partition<'_>, offset: i64, metadata: &str) {
+        self.commit_field(group, of, offset, ("CommittedMetadata", &metadata.into()));
+    }
+
+    /// The same with a leader epoch.
+    pub(super) fn commit_in(&self, group: &str, of: Partition<'_>, offset: i64, epoch: i32) {
+        self.commit_field(group, of, offset, ("CommittedLeaderEpoch", &epoch.into()));
+    }
+
+    fn commit_field(
+        &self,
+        group: &str,
+        of: Partition<'_>,
+        offset: i64,
+        (field, value): (&'static str, &Value),
+    ) {
         let mut topics = topics(of, "CommittedOffset", offset);
         for partition in topics[0].structs_mut("Partitions") {
-            partition.set("CommittedMetadata", metadata);
+            partition.set(field, value.clone());
         }
         self.call(OFFSET_COMMIT, &Struct::new().with("GroupId", group).with("Topics", topics));
     }
@@ -228,6 +251,10 @@ impl Client {
 
     pub(crate) fn metadata(&self, group: &str, of: Partition<'_>) -> String {
         self.commit_of(group, of).str("Metadata").to_owned()
+    }
+
+    pub(super) fn committed_epoch(&self, group: &str, of: Partition<'_>) -> i32 {
+        self.commit_of(group, of).i32("CommittedLeaderEpoch")
     }
 
     fn commit_of(&self, group: &str, (topic, index): Partition<'_>) -> Struct {

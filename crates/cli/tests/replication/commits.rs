@@ -257,3 +257,18 @@ fn a_direct_commit_outlasts_a_switch_and_a_direct_record_on_the_old_cluster() {
     until_eq(|| world.client.read(ORDERS).contains("direct"), &true);
     assert_eq!(world.client.committed(GROUP, ORDERS), 90);
 }
+
+#[test]
+fn a_commit_keeps_its_leader_epoch_while_its_cluster_is_active() {
+    let world = World::copied(2, "a");
+    let client = &world.client;
+    for next in [SECONDARY, PRIMARY] {
+        let (end, epoch) = (client.write(ORDERS, "b") + 1, client.leader_epoch(ORDERS));
+
+        client.commit_in(GROUP, ORDERS, end, epoch);
+
+        assert_eq!(client.committed_epoch(GROUP, ORDERS), epoch);
+        world.switch(next);
+        assert_eq!((client.committed(GROUP, ORDERS), client.committed_epoch(GROUP, ORDERS)), (end, -1));
+    }
+}

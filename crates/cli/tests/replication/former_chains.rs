@@ -70,3 +70,18 @@ fn a_migration_takes_what_users_have_set_and_no_adaptation() {
     assert_eq!(world.direct[TERTIARY].setting(ORDERS.0, "min.insync.replicas"), "2");
     assert_eq!(world.client.write(ORDERS, "c"), 2);
 }
+
+#[test]
+fn a_commit_of_a_migrated_topic_keeps_its_leader_epoch() {
+    let world = mesh(World::new(3));
+    migrate(&world, "tertiary");
+    migrate(&world, "primary");
+    let (end, epoch) = (world.client.write(ORDERS, "c") + 1, world.client.leader_epoch(ORDERS));
+    world.direct[SECONDARY].until_read(ORDERS, "a b c");
+
+    world.client.commit_in("billing", ORDERS, end, epoch);
+
+    assert_eq!(world.client.committed_epoch("billing", ORDERS), epoch);
+    let primary = &world.direct[PRIMARY];
+    assert_eq!(primary.committed_epoch("billing", ORDERS), primary.leader_epoch(ORDERS));
+}

@@ -18,7 +18,7 @@
 //! | OffsetForLeaderEpoch | [`Log::end_of_epoch`] says whether the leader is asked | [`Span::number`] of [`Log::open`] |
 //! | OffsetCommit | [`Log::commit`]: `home` in the client's own request, then `others` without a member | an error of any of them |
 //! | TxnOffsetCommit, EndTxn | [`Log::commit`]: `home` in the transaction, `others` after its commit | the coordinator's answer |
-//! | OffsetFetch | every live cluster | members: [`Log::standing`] or [`Log::standing_since`], then [`Log::resume`], after [`Log::repairs`] were written; others: [`Log::last_commit`]. The leader epoch is −1 |
+//! | OffsetFetch | every live cluster | members: [`Log::standing`] or [`Log::standing_since`], then [`Log::resume`], after [`Log::repairs`] were written; others: [`Log::last_commit`]. The leader epoch is −1, except in the open span of a replicated log |
 //! | DeleteRecords | [`Log::deletions`]; refused if one of these clusters is not live | the lowest [`Log::first_on`] |
 //!
 //! The session remembers a [`Member`] for each partition whose position it returned, and where a group without a commit began. The control plane

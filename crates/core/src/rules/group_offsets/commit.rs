@@ -67,6 +67,8 @@ pub(super) struct Part {
     pub(super) name: Arc<str>,
     pub(super) index: i32,
     pub(super) metadata: String,
+    /// The leader epoch of its position on the active cluster, or −1.
+    epoch: i32,
     /// For the client.
     code: i16,
     /// It succeeds, and nothing is written.
@@ -162,6 +164,7 @@ impl Commit {
             name: offset.topic,
             index: offset.partition,
             metadata: offset.metadata,
+            epoch: -1,
             code: 0,
             is_ignored: false,
             needs_all: false,
@@ -235,7 +238,7 @@ impl Commit {
         for cluster in self.one_log.clusters.live() {
             let entry = |part: &Part| {
                 let (_, entry) = part.plan.as_ref()?.commit.others.iter().find(|(on, _)| *on == cluster)?;
-                Some(entries::new(&self.one_log, (&part.name, part.index), entry, &part.metadata))
+                Some(part.entry_on(cluster, entry, &self.one_log))
             };
             let written = self.accepted().filter_map(|part| Some((&*part.name, entry(part)?)));
             if let Some(call) = entries::write(cluster, &self.by.group, written, cx) {
@@ -331,6 +334,12 @@ fn is_transient(code: i16) -> bool {
 }
 
 impl Part {
+    fn entry_on(&self, cluster: ClusterId, entry: &log::Entry, one_log: &OneLog) -> Struct {
+        let epoch = if cluster == one_log.clusters.home { self.epoch } else { -1 };
+        entries::new(one_log, (&self.name, self.index), entry, &self.metadata)
+            .with("CommittedLeaderEpoch", epoch)
+    }
+
     fn is_written_on_copy(&self, standby: ClusterId, one_log: &OneLog) -> bool {
         self.plan.as_ref().is_some_and(|plan| plan.commit.others.iter().any(|(on, _)| *on == standby))
             && one_log.commit_copy((&self.name, self.index), standby).is_some_and(|copy| copy.is_settled)
@@ -381,6 +390,7 @@ impl Committer {
             name: name.cloned().unwrap_or_default(),
             index,
             metadata,
+            epoch: -1,
             code: if name.is_none() { error::UNKNOWN_TOPIC_ID } else { 0 },
             is_ignored: false,
             needs_all: false,
@@ -437,7 +447,11 @@ impl Committer {
             part.code = error::UNKNOWN_MEMBER_ID;
             return part;
         };
-        part.home = entries::new(one_log, (&part.name, index), &commit.home, &part.metadata);
+        if entries::has_epoch(log, at) {
+            part.epoch =
+                entries::epoch(asked).saturating_sub(entries::epoch_shift(one_log, &part.name)).max(-1);
+        }
+        part.home = part.entry_on(self.home.0, &commit.home, one_log);
         part.plan = Some(Plan { commit, reported, is_whole: true });
         part
     }

@@ -3,7 +3,7 @@
 use super::{Call, call};
 use crate::{
     limits::STANDBY_WAIT,
-    log::{ClusterId, Entry, Stamp},
+    log::{ClusterId, Entry, Log, Position, Stamp},
     rules::{Context, commits},
     snapshot::OneLog,
 };
@@ -35,6 +35,23 @@ pub(super) fn read(partition: &Struct) -> Option<(Entry, String)> {
     let mut metadata = partition.str("Metadata").to_owned();
     let stamp = Stamp::take(&mut metadata);
     Some((Entry { offset, stamp }, metadata))
+}
+
+/// Whether a committed position keeps its leader epoch, by which the next member detects a truncation (KIP-320).
+///
+/// Only records of the open span have one.
+pub(super) fn has_epoch(log: &Log, at: Position) -> bool {
+    log.is_replicated() && !at.siding && at.number > log.open().first
+}
+
+/// What migrations add to the leader epochs of a topic. A mesh leaves those of commits to the chain.
+pub(super) fn epoch_shift(logs: &OneLog, topic: &str) -> i32 {
+    logs.migrated.get(topic).map_or(0, |placement| placement.epoch_shift)
+}
+
+/// The leader epoch in a commit, or in an answer to OffsetFetch. Old versions have none, which is −1.
+pub(super) fn epoch(partition: &Struct) -> i32 {
+    partition.get("CommittedLeaderEpoch").as_int().and_then(|epoch| i32::try_from(epoch).ok()).unwrap_or(-1)
 }
 
 /// A commit of these partitions without a member, or in the name of a placeholder; `None`: there are none.

@@ -323,8 +323,7 @@ impl Fetch {
             if let Some(stamp) = entry.stamp.filter(|_| self.one_log.migrated.get(topic).is_some()) {
                 return fetched(index, stamp.at.number, &metadata);
             }
-            let epoch = own.get("CommittedLeaderEpoch").as_int().and_then(|epoch| i32::try_from(epoch).ok());
-            let epoch = cx.virtual_epoch(epoch.unwrap_or(-1));
+            let epoch = cx.virtual_epoch(entries::epoch(own));
             return fetched(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
         let (entries, metadata) = entries_of(found, cx);
@@ -334,7 +333,24 @@ impl Fetch {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)
         });
+        let epoch = last.and_then(|number| self.epoch_at(Position::main(number), (topic, log), found));
         fetched(index, last.or_else(began).unwrap_or(-1), &metadata)
+            .with("CommittedLeaderEpoch", cx.virtual_epoch(epoch.unwrap_or(-1)))
+    }
+
+    /// The leader epoch that was committed on the active cluster, if that commit has reached this position.
+    fn epoch_at(
+        &self,
+        at: Position,
+        (topic, log): (&str, &Log),
+        found: &[(ClusterId, &Struct)],
+    ) -> Option<i32> {
+        let (_, own) = found.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home)?;
+        let (entry, _) = entries::read(own)?;
+        let committed = entry.stamp.map_or(log.open().number(entry.offset), |stamp| stamp.at.number);
+        let epoch = entries::epoch(own);
+        (epoch >= 0 && at.number <= committed && entries::has_epoch(log, at))
+            .then(|| epoch.saturating_add(entries::epoch_shift(&self.one_log, topic)))
     }
 
     fn last_commit<'a>(
@@ -431,7 +447,8 @@ impl Fetch {
             let partition = entries::new(one_log, (topic, index), &entry, &metadata);
             taking.missing.entry((cluster, group)).or_default().push((topic, partition));
         }
-        fetched(index, at.to_client(), &metadata)
+        let epoch = self.epoch_at(at, (topic, log), found).unwrap_or(-1);
+        fetched(index, at.to_client(), &metadata).with("CommittedLeaderEpoch", cx.virtual_epoch(epoch))
     }
 
     /// What the group has read; `None`: it is new.
