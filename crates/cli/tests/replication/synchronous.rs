@@ -82,6 +82,38 @@ fn so_it_is_with_peers() {
     in_fleet_with("so_it_is_with_peers", fleet, PATIENT, nothing_acknowledged_is_lost);
 }
 
+#[test]
+#[ignore = "needs etcd"]
+fn after_an_election_a_fleet_acknowledges_only_what_is_copied() {
+    let test = "after_an_election_a_fleet_acknowledges_only_what_is_copied";
+    let (fleet, keys) =
+        ("on_state_loss: fence, peer_listen: '127.0.0.1:0'", "timeout: 20s, without_standby: refuse");
+    in_fleet_with(test, fleet, keys, |world| {
+        let (client, all) = (&world.client, || (0..4).map(|index| ("new", index)));
+        client.create("new", 4, &[]);
+        all().for_each(|partition| assert_eq!(["a", "b"].map(|word| client.write(partition, word)), [0, 1]));
+        for (end, word) in [(2, "clean"), (1, "unclean")] {
+            for partition @ (topic, index) in all() {
+                let before = client.leader_epoch(partition);
+                world.clusters[PRIMARY].truncate(topic, index, end);
+                until_eq(|| client.leader_epoch(partition) > before, &true);
+
+                client.write(partition, word);
+
+                assert!(
+                    world.direct[SECONDARY].read(partition).contains(word),
+                    "{word} is not copied to {partition:?}"
+                );
+            }
+            let has_differed = world
+                .instances
+                .iter()
+                .any(|instance| instance.log().contains("the standby has other records"));
+            assert_eq!(has_differed, word == "unclean");
+        }
+    });
+}
+
 fn in_fleet(test: &str, keys: &str, play: impl FnOnce(&World)) {
     in_fleet_with(test, "on_state_loss: fence", keys, play);
 }

@@ -457,6 +457,16 @@ impl Link {
         }
     }
 
+    /// Whether answers wait until this instance has compared a copy with a new leader, whoever writes that copy.
+    pub(super) fn needs_check(&self, log: &Log) -> bool {
+        let Some((_, marks)) = self.synchronous.as_ref().filter(|_| self.covers(&log.0)) else {
+            return false;
+        };
+        let is_due =
+            |[id, _]: [uuid::Uuid; 2]| marks.note_epoch(&(log.clone(), id), self.source.leader_epoch(log));
+        self.topic_ids(&log.0).is_some_and(is_due) && self.whole_place(log).is_some()
+    }
+
     /// The offset at which a partition ends on the standby, as last known.
     pub(super) fn end_of_copy(&self, (topic, index): &Log, of: Option<&Partition>) -> Option<i64> {
         of.and_then(|of| Some(of.cursor?.offset)).or_else(|| self.target.cluster.ends.end(topic, *index))

@@ -28,6 +28,10 @@ pub(super) struct Partition {
     pub(super) order: Option<Box<Order>>,
     /// A leader epoch that a lane has met before the topology had it.
     pub(super) seen_epoch: Option<i32>,
+    /// The leader epoch of its last round.
+    pub(super) tried_epoch: i32,
+    /// While this instance checks the copy of another one: why that one has stopped.
+    pub(super) peers_stop: Option<String>,
     pub(super) uncut: Option<Uncut>,
     /// On a follower: until when the leader may not have seen that the copy needs an audit.
     pub(super) doubted_until: Now,

@@ -9,7 +9,7 @@ use super::{
     brokers::Brokers,
     commits,
     lane::Lanes,
-    link::{Change, Fault, Link, Owner, Partition, RETRY, Request},
+    link::{Change, Fault, Link, Owner, Partition, RETRY, Request, View},
     topics::{Settings, Topics},
 };
 use crate::kafka::Log;
@@ -109,6 +109,26 @@ async fn rest(link: &Link, longest: Duration) {
     }
 }
 
+/// Gives a partition to the survey or to another instance, and ends a pause whose cause has passed.
+fn assign(link: &Link, view: &View, log: &Log, partition: &mut Partition) {
+    let is_own = link.owns(view, log, partition);
+    let owner = if is_own || link.needs_check(log) { Owner::Survey } else { Owner::Peer };
+    if owner != partition.owner || (owner == Owner::Peer && partition.due <= link.now()) {
+        partition.peers_stop = partition.need().filter(|_| owner == Owner::Survey && !is_own).cloned();
+        (partition.owner, partition.due) = (owner, Now::ZERO);
+        (partition.cursor, partition.fault, partition.alarm) = (None, None, None);
+    } else if partition.fault.is_some() && partition.has_new_places(&link.log(log), link.target.id) {
+        // That is what it has waited for. After a long pause, retention could have overtaken the new place too.
+        partition.follow(&link.log(log), link.target.id);
+        (partition.due, partition.failures) = (Now::ZERO, 0);
+    } else if matches!(partition.fault, Some(Fault::Transient(_)))
+        && link.source.leader_epoch(log) > partition.tried_epoch
+    {
+        partition.tried_epoch = link.source.leader_epoch(log);
+        (partition.due, partition.failures) = (Now::ZERO, 0);
+    }
+}
+
 impl Survey {
     /// Keeps an entry for each partition that is to be copied, or that still has places.
     fn list(&mut self) {
@@ -137,14 +157,7 @@ impl Survey {
         for (log, of) in
             partitions.iter_mut().filter(|(_, of)| matches!(of.owner, Owner::Survey | Owner::Peer))
         {
-            let owner = if link.owns(&view, log, of) { Owner::Survey } else { Owner::Peer };
-            if owner != of.owner || (owner == Owner::Peer && of.due <= link.now()) {
-                (of.owner, of.due, of.cursor, of.fault, of.alarm) = (owner, Now::ZERO, None, None, None);
-            } else if of.fault.is_some() && of.has_new_places(&link.log(log), link.target.id) {
-                // That is what it has waited for. After a long pause, retention could have overtaken the new place too.
-                of.follow(&link.log(log), link.target.id);
-                (of.due, of.failures) = (Now::ZERO, 0);
-            }
+            assign(link, &view, log, of);
         }
         drop(partitions);
         // A topic that another instance has created, or created again, must not seem deleted.

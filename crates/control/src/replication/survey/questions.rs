@@ -39,11 +39,10 @@ pub(super) enum Next {
 impl Before {
     pub(super) fn of(link: &Link, key: &Log) -> Self {
         let seen = link.partitions().get_mut(key).and_then(|partition| partition.seen_epoch.take());
+        let epoch = link.source.leader_epoch(key).max(seen.unwrap_or(-1));
+        link.edit(key, |partition| partition.tried_epoch = epoch);
         let marks = link.synchronous.as_ref().zip(link.topic_ids(&key.0));
-        Self {
-            epoch: link.source.leader_epoch(key).max(seen.unwrap_or(-1)),
-            mark: marks.map_or(-1, |((_, marks), ids)| marks.copied(&(key.clone(), ids[0]))),
-        }
+        Self { epoch, mark: marks.map_or(-1, |((_, marks), ids)| marks.relied_on(&(key.clone(), ids[0]))) }
     }
 }
 

@@ -93,6 +93,12 @@ impl Survey {
         if link.partitions().get(key).is_some_and(|known| known.uncut.is_some()) {
             cuts::exclude(&link, key, before.epoch)?;
         }
+        if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| facts.is_synchronous) {
+            marks.note_check(&(key.clone(), ids[0]), before.epoch);
+            if leave_to_peer(&link, key) {
+                return Ok(());
+            }
+        }
         let settings = self.configure(&key.0, Now::ZERO).await?;
         let (policy, is_whole) = (settings.policy(), facts.places().is_some_and(|places| places.is_whole));
         let copying = Copying {
@@ -114,6 +120,19 @@ impl Survey {
         link.edit(key, |partition| partition.memory.checked_start = facts.target.start);
         self.lanes.add(&link, key, copying)
     }
+}
+
+/// Returns whether another instance copies a partition, so that this one has only checked it. An alarm stands until that one repeats it.
+fn leave_to_peer(link: &Link, key: &crate::kafka::Log) -> bool {
+    let (view, mut partitions) = (link.view(), link.partitions());
+    let Some(partition) = partitions.get_mut(key).filter(|known| !link.owns(&view, key, known)) else {
+        return false;
+    };
+    (partition.owner, partition.cursor, partition.fault, partition.failures) = (Owner::Peer, None, None, 0);
+    let alarm = partition.alarm.take().or(partition.peers_stop.take());
+    drop(partitions);
+    alarm.inspect(|why| link.note_stop(key, why));
+    true
 }
 
 /// Whether the active cluster has all of a log, and has gone on without the standby's tail for so long.

@@ -83,6 +83,7 @@ pub(super) async fn time_waits(standby: Standby) {
             return;
         };
         marks.forget(|of| has_left || !standby.is_current(of));
+        marks.forget_epochs(|partition| !standby.is_current(partition));
         waits.retain(|of, (wanted, _)| is_awaited && marks.copied(of) < wanted.number);
         let sources = standby.ask_sources(&waits).await;
         waits.retain(|of, (wanted, checks)| {

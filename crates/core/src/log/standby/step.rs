@@ -94,7 +94,9 @@ pub enum Halt {
     #[error("the active cluster has lost records: save the standby's records, and delete the topic there")]
     Unrelated,
     /// Until the log has [a new span](crate::log::Log::after_cut).
-    #[error("the active cluster has lost records from before the last switch")]
+    #[error(
+        "the active cluster has lost records from before the last switch: make sure that the state can be stored, so that the log gets a new span"
+    )]
     Cut,
     /// With the standby's last stable offset.
     #[error(

@@ -63,6 +63,7 @@ pub struct Marks(Mutex<Table>);
 struct Table {
     copied: BTreeMap<PartitionId, Mark>,
     waiting: BTreeMap<PartitionId, Waiting>,
+    epochs: BTreeMap<PartitionId, Epochs>,
     errands: Vec<Weak<Errand>>,
     /// Grows with each request that a task of the copier has to act on.
     news: u64,
@@ -76,6 +77,13 @@ struct Mark {
     is_local: bool,
 }
 
+/// Leader epochs of the active cluster. After an unclean election new records get offsets that the mark covers, so it counts only after a check.
+#[derive(Debug, Clone, Copy)]
+struct Epochs {
+    checked: i32,
+    seen: i32,
+}
+
 #[derive(Debug)]
 struct Waiting {
     wanted: Wanted,
@@ -86,7 +94,7 @@ impl Marks {
     /// Whether a need is met. Otherwise it is noted, and `waker` is woken when it may be.
     pub fn meets(&self, need: &Need, waker: Option<&Waker>) -> bool {
         let mut table = lock(&self.0);
-        let mark = table.copied.get(&need.of).copied();
+        let mark = table.mark(&need.of);
         if mark.is_some_and(|mark| mark.number >= need.number) {
             return true;
         }
@@ -111,6 +119,11 @@ impl Marks {
 
     /// The number before which the standby is known to have all records; −1: it may lack the partition.
     pub fn copied(&self, of: &PartitionId) -> i64 {
+        lock(&self.0).mark(of).map_or(-1, |mark| mark.number)
+    }
+
+    /// The same number as answers have relied on it, also while it waits for a check.
+    pub fn relied_on(&self, of: &PartitionId) -> i64 {
         lock(&self.0).copied.get(of).map_or(-1, |mark| mark.number)
     }
 
@@ -118,13 +131,30 @@ impl Marks {
     pub fn set(&self, of: &PartitionId, number: i64, is_local: bool) {
         let mut table = lock(&self.0);
         table.copied.insert(of.clone(), Mark { number, is_local });
-        let Some(waiting) = table.waiting.get_mut(of) else { return };
-        let woken = Vec::from_iter(waiting.tasks.extract_if(.., |(wanted, _)| *wanted <= number));
-        if waiting.wanted.number <= number {
-            table.waiting.remove(of);
-        }
-        drop(table);
-        woken.into_iter().for_each(|(_, task)| task.wake());
+        wake_met(table, of);
+    }
+
+    /// Takes a leader epoch of the active cluster, and returns whether the copy has to be checked. The first epoch needs no check.
+    pub fn note_epoch(&self, of: &PartitionId, epoch: i32) -> bool {
+        let mut table = lock(&self.0);
+        let Some(epochs) = table.epochs.get_mut(of) else {
+            table.epochs.insert(of.clone(), Epochs { checked: epoch, seen: epoch });
+            return false;
+        };
+        epochs.seen = epochs.seen.max(epoch);
+        epochs.seen > epochs.checked
+    }
+
+    /// The leader of this epoch has all that the copy has. A session that knows a later one says so before each need.
+    pub fn note_check(&self, of: &PartitionId, epoch: i32) {
+        let mut table = lock(&self.0);
+        table.epochs.insert(of.clone(), Epochs { checked: epoch, seen: epoch });
+        wake_met(table, of);
+    }
+
+    /// Forgets the epochs of partitions that are gone.
+    pub fn forget_epochs(&self, is_gone: impl Fn(&PartitionId) -> bool) {
+        lock(&self.0).epochs.retain(|of, _| !is_gone(of));
     }
 
     /// No lane of this instance has the partition any more.
@@ -178,6 +208,14 @@ impl Marks {
 }
 
 impl Table {
+    /// `None` also while it waits for a check.
+    fn mark(&self, of: &PartitionId) -> Option<Mark> {
+        self.copied
+            .get(of)
+            .copied()
+            .filter(|_| self.epochs.get(of).is_none_or(|epochs| epochs.seen <= epochs.checked))
+    }
+
     fn announce(&mut self) {
         self.news += 1;
         self.listeners.drain(..).for_each(Waker::wake);
@@ -199,6 +237,17 @@ impl Errand {
         let (_, task) = std::mem::replace(&mut *lock(&self.done), (true, None));
         task.into_iter().for_each(Waker::wake);
     }
+}
+
+fn wake_met(mut table: MutexGuard<'_, Table>, of: &PartitionId) {
+    let Some(Mark { number, .. }) = table.mark(of) else { return };
+    let Some(waiting) = table.waiting.get_mut(of) else { return };
+    let woken = Vec::from_iter(waiting.tasks.extract_if(.., |(wanted, _)| *wanted <= number));
+    if waiting.wanted.number <= number {
+        table.waiting.remove(of);
+    }
+    drop(table);
+    woken.into_iter().for_each(|(_, task)| task.wake());
 }
 
 pub(super) fn lock<T>(cell: &Mutex<T>) -> MutexGuard<'_, T> {

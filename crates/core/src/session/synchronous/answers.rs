@@ -106,6 +106,8 @@ impl Session {
             // A copy never ends amid a batch.
             ApiKey::PRODUCE if Rule::Acknowledgement.holds() => {
                 held.needs = reading.needs(PRODUCED, |of, _| of.int("BaseOffset").saturating_add(1));
+                // A resent batch from before the open span is copied.
+                held.needs.retain(|need| need.number > 0 || entry.duplicates.is_empty());
             }
             ApiKey::FETCH if Rule::Watermark.holds() => reading.fetch(&mut held),
             ApiKey::SHARE_FETCH => {
@@ -153,7 +155,11 @@ impl Session {
             let Some(name) = name(topic, &cx).filter(|name| synchronous.covers(name)) else { continue };
             for entry in topic.structs_mut(FETCHED[1]) {
                 let of = self.identified((name.clone(), entry.i32(FETCHED[2])));
-                let copied = synchronous.awaited_marks().map(|marks| marks.copied(&of)).min().unwrap_or(OPEN);
+                let epoch = self.leader_epoch(&of.0);
+                let marks = synchronous
+                    .awaited_marks()
+                    .map(|marks| if marks.note_epoch(&of, epoch) { -1 } else { marks.copied(&of) });
+                let copied = marks.min().unwrap_or(OPEN);
                 let copied = copied.max(open_span(&of.0, &cx).map_or(0, |open| open.first));
                 let cut = batches(entry).find(|(_, end)| *end > copied);
                 if let Some(records) = cut.and_then(|(at, _)| Some(entry.bytes("Records")?.slice(..at))) {
@@ -201,9 +207,12 @@ impl Reading<'_> {
     fn needs(&self, layout: Layout, number: impl Fn(&Struct, Option<&Span>) -> i64) -> Vec<Need> {
         let need = |(partition, entry): (Partition, &Struct)| {
             let open = open_span(&partition, self.cx);
-            let number =
-                Some(number(entry, open)).filter(|number| *number > open.map_or(0, |open| open.first))?;
-            Some(Need { of: self.session.identified(partition), number, is_write: layout == PRODUCED })
+            let (number, is_write) = (number(entry, open), layout == PRODUCED);
+            // A write gets such a number from a leader that has cut the log, and so has to wait for the check.
+            let number = Some(number)
+                .filter(|number| *number > open.map_or(0, |open| open.first))
+                .or(is_write.then_some(0))?;
+            Some(Need { of: self.session.identified(partition), number, is_write })
         };
         self.partitions(layout).filter_map(need).collect()
     }

@@ -199,7 +199,9 @@ impl Session {
                 let of = self.identified(need.of.0.clone());
                 if of.1 != need.of.1 && !need.of.1.is_nil() {
                     return Outcome::Failed;
-                } else if !marks.meets(&Need { of, ..*need }, waker) {
+                }
+                marks.note_epoch(&of, self.leader_epoch(&of.0));
+                if !marks.meets(&Need { of, ..*need }, waker) {
                     return Outcome::Waits;
                 }
             }
@@ -222,6 +224,21 @@ impl Session {
             .zip(logs)
             .map(|(topic, logs)| logs.topics.identity(topic));
         (partition, id.unwrap_or_default())
+    }
+
+    /// Requests are routed by this topology, so it knows the election of any other broker that has answered.
+    fn leader_epoch(&self, (topic, index): &Partition) -> i32 {
+        let epoch = || {
+            Some(
+                self.topology(Side::Produce)
+                    .topics
+                    .get(topic)?
+                    .partitions
+                    .get(usize::try_from(*index).ok()?)?
+                    .epoch,
+            )
+        };
+        epoch().unwrap_or(-1)
     }
 
     fn release(&mut self, id: ExchangeId, held: &Held, now: Now, out: &mut Output) {

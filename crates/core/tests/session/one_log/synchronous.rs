@@ -61,3 +61,21 @@ fn an_acknowledgement_of_an_unknown_topic_id_becomes_an_error() {
 
     assert_eq!(errors(PRODUCE, &rig.reply()), [code("", 0, NOT_ENOUGH_REPLICAS_AFTER_APPEND)]);
 }
+
+#[test]
+fn a_mark_from_before_an_election_counts_only_after_a_check() {
+    let (mut rig, sent, answer) = produced(9);
+    let synchronous =
+        rig.one_log.as_ref().and_then(|one_log| one_log.synchronous.clone()).expect("it is protected");
+    let (marks, partition) =
+        (&synchronous.marks[&PRIMARY], (("orders".into(), 0), uuid::Uuid::from_u128(0xb1)));
+    marks.set(&partition, 1_000_000, true);
+    marks.note_check(&partition, 4);
+
+    rig.answer(&sent, &answer);
+
+    assert_eq!(rig.raw_replies().len(), 0);
+    marks.note_check(&partition, 5);
+    rig.tick();
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, 0)]);
+}
