@@ -81,6 +81,7 @@ impl World {
         self.switch(SECONDARY);
         self.direct[PRIMARY].write(ORDERS, "direct");
         self.client.write(ORDERS, "e");
+        until_eq(|| self.client.read(ORDERS).contains("direct"), &true);
         until_eq(|| self.direct[SECONDARY].committed("idle", ORDERS), &2);
         assert_eq!(self.client.committed("idle", ORDERS), 2);
     }
@@ -302,5 +303,15 @@ fn a_fleet_on_apache_kafka_keeps_commits_and_their_deletions() {
 
     world.assert_changes_on(SECONDARY);
     world.switch_after_direct_commit();
+    assert_eq!(offsets(&world.client), CHANGED);
+
+    // The same changes, which the standby misses until it has to take over.
+    world.until_ready(PRIMARY);
+    world.commit_groups();
+    clusters[PRIMARY].kill(&[0]);
+    world.change_groups(SECONDARY);
+    clusters[SECONDARY].kill(&[0]);
+    clusters[PRIMARY].restart(&[0]).and_then(|()| clusters[PRIMARY].wait_ready()).expect("a broker");
+    world.until_active(PRIMARY);
     assert_eq!(offsets(&world.client), CHANGED);
 }

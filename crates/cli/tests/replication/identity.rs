@@ -166,6 +166,16 @@ fn readiness_names_what_is_not_copied() {
     assert_eq!(local.map(|topic| world.has(SECONDARY, (topic, 0))), [false; 3]);
 }
 
+#[test]
+fn readiness_names_a_copy_without_tiered_storage() {
+    let world = World::new(2);
+    world.direct[PRIMARY].set(ORDERS.0, "remote.storage.enable", "true");
+
+    let world = world.watched("");
+
+    world.until_found("warning", "coverage", "no tiered storage on secondary: orders");
+}
+
 fn delete_directly(world: &World) {
     world.write_copied(ORDERS, "a b");
     world.direct[PRIMARY].delete(ORDERS.0);
@@ -333,4 +343,11 @@ fn a_fleet_on_apache_kafka_copies_the_topics_of_clients_and_no_deleted_one() {
     switch_with_topics_of_clients(&world);
 
     keep_returned_topic(&world);
+    let local = ("mm2-offsets.a.internal", 0);
+    world.direct[SECONDARY].create(local.0, 1, &[]);
+    world.direct[SECONDARY].write(local, "a");
+    world.until_found("warning", "coverage", local.0);
+    // The records of a producer that has stayed on the primary are those of a client too.
+    let orders = format!("a b {}", world.write_until_alarm(&world.direct[PRIMARY]));
+    world.client.until_read(ORDERS, &orders);
 }

@@ -57,7 +57,7 @@ impl World {
     }
 
     /// Writes directly to the primary until an alarm stands, and returns those records.
-    fn write_until_alarm(&self, direct: &Client) -> String {
+    pub(super) fn write_until_alarm(&self, direct: &Client) -> String {
         let count = Cell::new(0);
         until(|| {
             direct.write(ORDERS, &count.replace(count.get() + 1).to_string());
@@ -83,6 +83,26 @@ fn a_cluster_that_has_deleted_by_a_former_retention_gets_those_records_again() {
         world.rely_on_primary();
         assert_eq!((world.client.numbered(ORDERS), world.client.committed("slow", ORDERS)), (before, 1));
     }
+}
+
+#[test]
+fn an_automatic_failback_waits_for_history_and_direct_records() {
+    let mut world = World::new(2);
+    world.main = world.main.replace("failback: manual", "failback: automatic");
+    let world = world.start();
+    world.write_copied(ORDERS, "a b");
+    world.until_ready(SECONDARY);
+    world.fail_over();
+    world.client.set(ORDERS.0, "retention.ms", "-1");
+    world.client.write(ORDERS, "c");
+
+    world.clusters[PRIMARY].expire(now_ms() + 8 * 24 * HOUR_MS);
+    world.revive(PRIMARY);
+    world.direct[PRIMARY].write(ORDERS, "direct");
+
+    world.until_active(PRIMARY);
+    assert!(world.client.read(ORDERS).starts_with("a b c"));
+    world.client.until_read(ORDERS, "a b c direct");
 }
 
 #[test]

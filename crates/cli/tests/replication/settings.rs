@@ -392,3 +392,40 @@ fn a_fleet_on_apache_kafka_copies_intent_and_no_adaptation() {
     let [original, copy] = [PRIMARY, SECONDARY].map(|at| world.direct[at].timestamps(ORDERS));
     assert!(copy.len() >= 3 && original.starts_with(&copy) && original[3] > 1, "{original:?} {copy:?}");
 }
+
+#[test]
+#[ignore = "needs Apache Kafka"]
+fn a_smaller_standby_with_kafka_4_takes_the_records_of_kafka_3_and_changes_nothing_there() {
+    let test = "a_smaller_standby_with_kafka_4_takes_the_records_of_kafka_3_and_changes_nothing_there";
+    let Some((kafka, etcd)) = kafka_or_skip(test).zip(etcd_or_skip(test)) else { return };
+    let older = kafka.release(kafka::Release::V39).expect("Kafka 3.9");
+    let clusters = [(&older, "primary", 2), (&kafka, "secondary", 1)].map(|(kafka, name, brokers)| {
+        kafka::Cluster::start(kafka, kafka::ClusterSpec::new(name, brokers)).expect("a cluster")
+    });
+    let mut world = World::on(&clusters.each_ref().map(|cluster| cluster.address(0)));
+    world.main = world.main.replace("hold: 1s", "hold: 1s, catch_up: 20s");
+    // Kafka 4 refuses such small segments, and by default a timestamp that is over an hour ahead.
+    clusters[PRIMARY]
+        .create_topic(ORDERS.0, 1, 2, &[(MIN_IN_SYNC, "2"), ("segment.bytes", "100000")])
+        .expect("a topic");
+    let mut ahead = Record::now(None, Some(Bytes::from_static(b"a")));
+    ahead.timestamp += 7_200_000;
+    world.direct[SECONDARY].create(ORDERS.0, 1, &[(RETENTION, MONTH)]);
+    world.add_peers(&etcd);
+    world.client.produce(ORDERS, encode(&[ahead], Stamp::NONE), None);
+    world.direct[SECONDARY].until_read(ORDERS, "a");
+    world.direct[SECONDARY].set(ORDERS.0, "max.message.bytes", "9000000");
+
+    for (to, word) in [(SECONDARY, "b"), (PRIMARY, "c")] {
+        world.until_reported(to, ORDERS, &json!({ "state": "following", "lag_records": 0 }));
+        world.switch(to);
+        world.client.write(ORDERS, word);
+    }
+
+    world.direct[SECONDARY].until_read(ORDERS, "a b c");
+    until_eq(|| world.direct[PRIMARY].overrides(ORDERS.0), &"min.insync.replicas=2 segment.bytes=100000");
+    assert_eq!(
+        [RETENTION, "max.message.bytes"].map(|name| world.direct[SECONDARY].setting(ORDERS.0, name)),
+        [MONTH, "9000000"]
+    );
+}

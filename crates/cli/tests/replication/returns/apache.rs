@@ -68,6 +68,7 @@ fn a_primary_returns_without_history_and_commit_and_with_a_direct_writer_and_a_q
     transaction.commit();
     let old = Record { timestamp: now_ms() - HOUR_MS + 40_000, ..Record::now(None, Some("old".into())) };
     world.client.produce(KEPT, encode(&[old], Stamp::NONE), None);
+    world.client.commit("slow", KEPT, 0);
     world.until_ready(SECONDARY);
     primary.kill(&BROKERS);
     world.until_active(SECONDARY);
@@ -87,7 +88,7 @@ fn a_primary_returns_without_history_and_commit_and_with_a_direct_writer_and_a_q
     world.switch(PRIMARY);
 
     assert_eq!([KEPT, PAYMENTS].map(|topic| world.client.numbered(topic)), ["0:old", "0:first 2:second"]);
-    assert_eq!(world.client.read(ORDERS), orders);
+    assert_eq!((world.client.read(ORDERS), world.client.committed("slow", KEPT)), (orders, 0));
     world.until_ready(SECONDARY);
     world.command("replication verify").expect("no difference");
     limit_fetches(primary, Some(1_000.0)).expect("a quota");
