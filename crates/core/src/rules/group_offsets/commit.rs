@@ -334,8 +334,9 @@ fn is_transient(code: i16) -> bool {
 }
 
 impl Part {
+    /// The cluster that a member comes from gets the epoch too, because stale members can make the active one refuse its entry.
     fn entry_on(&self, cluster: ClusterId, entry: &log::Entry, one_log: &OneLog) -> Struct {
-        let epoch = if cluster == one_log.clusters.home { self.epoch } else { -1 };
+        let epoch = if cluster == one_log.clusters.home || entry.is_original() { self.epoch } else { -1 };
         entries::new(one_log, (&self.name, self.index), entry, &self.metadata)
             .with("CommittedLeaderEpoch", epoch)
     }

@@ -338,19 +338,25 @@ impl Fetch {
             .with("CommittedLeaderEpoch", cx.virtual_epoch(epoch.unwrap_or(-1)))
     }
 
-    /// The leader epoch that was committed on the active cluster, if that commit has reached this position.
+    /// The leader epoch of a commit that has reached this position. In the open span that is an epoch of the active cluster.
     fn epoch_at(
         &self,
         at: Position,
         (topic, log): (&str, &Log),
         found: &[(ClusterId, &Struct)],
     ) -> Option<i32> {
-        let (_, own) = found.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home)?;
-        let (entry, _) = entries::read(own)?;
-        let committed = entry.stamp.map_or(log.open().number(entry.offset), |stamp| stamp.at.number);
-        let epoch = entries::epoch(own);
-        (epoch >= 0 && at.number <= committed && entries::has_epoch(log, at))
-            .then(|| epoch.saturating_add(entries::epoch_shift(&self.one_log, topic)))
+        let epochs = found.iter().filter(|_| entries::has_epoch(log, at)).filter_map(|(cluster, stored)| {
+            let (entry, _) = entries::read(stored)?;
+            let direct = (*cluster == self.one_log.clusters.home).then(|| log.open().number(entry.offset));
+            let committed = entry.stamp.map(|stamp| stamp.at.number).or(direct)?;
+            (at.number <= committed).then(|| entries::epoch(stored))
+        });
+        Some(
+            epochs
+                .max()
+                .filter(|epoch| *epoch >= 0)?
+                .saturating_add(entries::epoch_shift(&self.one_log, topic)),
+        )
     }
 
     fn last_commit<'a>(
