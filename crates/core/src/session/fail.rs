@@ -130,7 +130,10 @@ impl Session {
                 | State::Routing
                 | State::Waiting(_)
                 | State::Parked => {
+                    // A member that joined before the others would get their partitions, without their last commits.
+                    let until = self.rejoin_time(id, now);
                     self.retry_or_refuse(id, Cause::Switch, now, out);
+                    self.defer(id, until);
                 }
                 State::Streaming => {
                     close(CloseReason::Switched, "a response was cut by the switch".into(), out);

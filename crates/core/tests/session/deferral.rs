@@ -41,6 +41,20 @@ fn after_a_planned_switch_a_member_has_time_to_validate_before_it_is_asked_to_jo
 }
 
 #[test]
+fn a_heartbeat_in_flight_waits_as_long_as_those_of_the_other_members() {
+    let mut world = World::new();
+    send_heartbeat(&mut world);
+    drop(world.rig.sent_one());
+    world.rig.fence();
+
+    world.switch(SPANS, |_| {});
+
+    assert!(world.rig.replies().is_empty());
+    world.rig.wait(REJOIN_DELAY);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+}
+
+#[test]
 fn the_fence_of_the_next_switch_ends_the_wait() {
     let mut world = waiting();
     world.rig.fence();

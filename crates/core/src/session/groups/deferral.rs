@@ -17,14 +17,21 @@ use pointsman_wire::ApiKey;
 impl Session {
     /// Holds Pointsman's own answer to a heartbeat until [`REJOIN_DELAY`] after the switch, if the member can still commit.
     pub(crate) fn defer_rejoin(&mut self, id: ExchangeId, now: Now) {
-        let Some(exchange) = self.exchange_of(id).filter(|_| !self.validates_nothing(id)) else { return };
-        let is_heartbeat = exchange.rule.key == ApiKey::HEARTBEAT;
-        let member = exchange.scan.keys.first().zip(exchange.scan.member.as_deref());
-        if !is_heartbeat || !member.is_some_and(|(group, member)| self.may_commit(group, member)) {
-            return;
-        }
-        let until = self.members().switched_at(now) + REJOIN_DELAY;
-        if let Some(exchange) = self.exchange(id).filter(|_| now < until)
+        self.defer(id, self.rejoin_time(id, now));
+    }
+
+    /// Until when the answer to a request is held.
+    pub(crate) fn rejoin_time(&self, id: ExchangeId, now: Now) -> Option<Now> {
+        let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::HEARTBEAT)?;
+        let (group, member) = exchange.scan.keys.first().zip(exchange.scan.member.as_deref())?;
+        let waits = !self.validates_nothing(id) && self.may_commit(group, member);
+        waits.then(|| self.members().switched_at(now) + REJOIN_DELAY).filter(|until| now < *until)
+    }
+
+    /// Holds Pointsman's own answer until such a time.
+    pub(crate) fn defer(&mut self, id: ExchangeId, until: Option<Now>) {
+        if let Some(until) = until
+            && let Some(exchange) = self.exchange(id)
             && let State::Ready(frame) = &exchange.state
         {
             exchange.state = State::Deferred { frame: frame.clone(), until };
