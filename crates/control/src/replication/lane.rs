@@ -14,7 +14,6 @@ use pointsman_core::{
         copy::{Cursor, Fetched, Packed, Packing},
         standby::Policy,
     },
-    support::error::INVALID_PRODUCER_EPOCH,
 };
 use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -33,7 +32,8 @@ const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// More bytes are packed on a thread of their own, so that no probe waits.
 const PACKED_INLINE: usize = 128 << 10;
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
-pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, 59];
+pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, UNKNOWN_PRODUCER_ID];
+const UNKNOWN_PRODUCER_ID: i16 = 59;
 
 /// The lanes of a copier, by the cluster that they read, the node ids of their brokers, and their kind.
 pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], Kind), Entrance>, Arc<Staging>);
@@ -478,8 +478,8 @@ impl Lane {
             && RUN_ENDED.contains(code)
         {
             self.link.edit(log, |known| {
-                known.cursor = Some(match (*code, of.cursor.run) {
-                    (INVALID_PRODUCER_EPOCH, None) => of.cursor.with_other_id(known.failures),
+                known.cursor = Some(match of.cursor.run {
+                    None if *code != UNKNOWN_PRODUCER_ID => of.cursor.with_other_id(known.failures),
                     _ => Cursor { run: None, ..of.cursor },
                 });
             });
@@ -492,8 +492,12 @@ impl Lane {
                 of.mark(&self.link, log);
                 self.link.advance(log, after);
             }
-            Ok(_) => {
-                self.link.edit(log, |known| known.cursor = None);
+            Ok(offset) => {
+                // The broker may have taken it for the repetition of a misplaced batch.
+                let is_taken = offset < of.cursor.offset && of.cursor.run.is_none();
+                self.link.edit(log, |known| {
+                    known.cursor = is_taken.then(|| of.cursor.with_other_id(known.failures))
+                });
                 self.remove(
                     log,
                     Err(self.link.target.transient("a batch has got another offset than expected")),
