@@ -454,17 +454,33 @@ fn a_crash_does_not_undo_an_acknowledged_deletion_of_records() {
 }
 
 #[test]
-fn a_copy_goes_on_at_an_offset_whose_producer_id_a_misplaced_batch_has_fenced() {
-    let mut world = World::copied(2, "a");
+fn a_copy_goes_on_at_an_offset_whose_producer_id_a_misplaced_batch_has_taken() {
+    // A higher epoch than any place has, and that of the next place with the same and with a later sequence.
+    for (words, meant, epoch) in [("x", 2, i16::MAX - 1), ("x", 2, 32_748), ("x y", 3, 32_747)] {
+        let mut world = World::copied(2, "a");
 
-    world.restart(|world| {
-        // The id of a copy that is meant for offset 2, with a higher epoch than any place has.
-        let producer = Stamp { id: 1 << 59 | 2, epoch: i16::MAX - 1, sequence: 0 };
-        world.direct[SECONDARY].produce(ORDERS, batch("x", producer), None);
-    });
-    world.client.write(ORDERS, "b");
+        world.restart(|world| {
+            let producer = Stamp { id: 1 << 59 | meant, epoch, sequence: 0 };
+            world.direct[SECONDARY].produce(ORDERS, batch(words, producer), None);
+        });
+        world.client.write(ORDERS, "b");
 
-    world.direct[SECONDARY].until_read(ORDERS, "a x b");
+        world.direct[SECONDARY].until_read(ORDERS, &format!("a {words} b"));
+        world.switch(SECONDARY);
+        assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
+    }
+}
+
+#[test]
+fn a_planned_switch_waits_for_a_tail_that_its_target_has_just_lost() {
+    let mut world = World::new(2);
+    world.main = world.main.replace("hold: 1s", "hold: 1s, catch_up: 20s");
+    let world = world.start();
+    world.write_copied(ORDERS, "a");
+    world.append(ORDERS, "b");
+
+    world.clusters[SECONDARY].truncate(ORDERS.0, 0, 1);
     world.switch(SECONDARY);
+
     assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
 }

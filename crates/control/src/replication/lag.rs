@@ -1,6 +1,6 @@
 //! How far a standby is behind, and the [verdict](Evidence::flaw) on each topic: for operators, for a failback, and for a planned switch.
 
-use super::link::{Link, Owner, Partition};
+use super::link::{Link, Owner, Partition, RETRY};
 use super::topics::{Reach, Topics};
 use crate::kafka::Log;
 use pointsman_core::{
@@ -78,8 +78,15 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     let copied = async {
         // Late records may still be delivered, so the ends are read again after any wait.
         loop {
-            tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
-            if first_behind(&link).is_none() {
+            let copied = acknowledged_ends(&link);
+            let (_, ends) = tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
+            let is_lost = |((topic, index), copied): &(Log, i64)| {
+                ends.get(topic, *index).is_some_and(|end| end < *copied)
+            };
+            if let Some(((topic, index), _)) = copied.into_iter().find(is_lost) {
+                why = format!("the standby has lost records of partition {index} of topic {topic}");
+                sleep(RETRY).await;
+            } else if first_behind(&link).is_none() {
                 return;
             }
             while let Some(behind) = first_behind(&link) {
@@ -121,6 +128,13 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     let mut commits = link.commits_copied.subscribe();
     drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
     Ok(())
+}
+
+/// Where the lanes take their copies to end. They notice a lost tail only at their next check.
+fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
+    let partitions = link.partitions();
+    let copying = partitions.iter().filter(|(_, partition)| partition.owner == Owner::Lane);
+    copying.filter_map(|(log, partition)| Some((log.clone(), partition.cursor?.offset))).collect()
 }
 
 /// After the switch, a change that has not followed yet would count only if it keeps more. Returns why the standby would delete too much.
@@ -186,11 +200,8 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
             let mut own = before.remove(key).unwrap_or_default();
             partition.memory.lag = own.lag(&standing, now);
-            // A short copy that has begun anew is whole at once, and the records that it lacks are old.
-            let is_remade = log
-                .places(link.target.id)
-                .is_some_and(|places| matches!(places.spans(), [only] if only.real > 0));
-            let lacks_all = is_remade && standing.missing > 0 && standing.missing == standing.records;
+            // A short copy is whole from its start, and the records that it lacks may be old.
+            let lacks_all = standing.missing > 0 && standing.missing == standing.records;
             standing.evidence.lag =
                 partition.memory.lag.max(if lacks_all { COPY_READY_LAG } else { Duration::ZERO });
             is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();
@@ -240,8 +251,11 @@ impl Standing {
         let offset = link.end_of_copy(key, Some(partition));
         let is_checked = match partition.owner {
             Owner::Lane => true,
-            // That instance tells the others when its check fails.
-            Owner::Peer => offset.is_some(),
+            // That instance tells the others when its check fails, and the leader then takes the partition.
+            Owner::Peer => {
+                offset.is_some()
+                    && (common.now >= partition.taken_until || link.around.view.borrow().share.leads)
+            }
             Owner::Survey | Owner::Late | Owner::Audit => {
                 partition.cursor.is_some() && partition.fault.is_none()
             }
@@ -297,7 +311,12 @@ impl Marks {
             *marks = marks.make_contiguous().chunks(2).map(|two| (two[two.len() - 1].0, two[0].1)).collect();
         }
         if standing.missing > 0 && marks.back().is_none_or(|(end, _)| *end < standing.end) {
-            marks.push_back((standing.end, now));
+            // Nobody knows the age of what a returning copy lacks.
+            let is_following = standing.evidence.stage == Stage::Following;
+            marks.push_back((
+                standing.end,
+                if is_following { now } else { now.saturating_sub(COPY_READY_LAG) },
+            ));
         }
         marks.front().map_or(Duration::ZERO, |(_, seen)| now.saturating_sub(*seen))
     }

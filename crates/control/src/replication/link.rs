@@ -226,7 +226,7 @@ pub(super) struct Link {
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
     partitions: Mutex<BTreeMap<Log, Partition>>,
-    /// Whether one of them has ever had a lasting fault.
+    /// Whether one of them has ever needed an operator.
     has_stopped: AtomicBool,
     activity: Mutex<Activity>,
     /// What the last comparison of each topic's settings has found.
@@ -437,6 +437,21 @@ impl Link {
         stopped.map(|((topic, _), _)| topic.clone()).collect()
     }
 
+    /// Whether a synchronous partition needs an operator now. The verdict shows that only at its next measurement.
+    pub(super) fn has_covered_stop(&self) -> bool {
+        self.has_stopped.load(Ordering::Relaxed)
+            && self
+                .partitions()
+                .iter()
+                .any(|((topic, _), partition)| partition.need().is_some() && self.covers(topic))
+    }
+
+    /// See [`Partition::alarm`].
+    pub(super) fn set_alarm(&self, log: &Log, alarm: Option<String>) {
+        self.has_stopped.fetch_or(alarm.is_some(), Ordering::Relaxed);
+        self.edit(log, |partition| partition.alarm = alarm);
+    }
+
     pub(super) fn edit(&self, log: &Log, edit: impl FnOnce(&mut Partition)) {
         self.partitions().get_mut(log).map(edit);
     }
@@ -472,7 +487,7 @@ impl Link {
         of.and_then(|of| Some(of.cursor?.offset)).or_else(|| self.target.cluster.ends.end(topic, *index))
     }
 
-    /// On the leader: works on a partition for a while, whoever owns it.
+    /// The leader works on a partition for a while, whoever owns it. For the others it is unchecked meanwhile.
     pub(super) fn take_over(&self, log: &Log) {
         self.edit(log, |of| of.taken_until = self.now() + TAKEN);
         self.due.notify_one();

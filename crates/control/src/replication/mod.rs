@@ -166,6 +166,7 @@ impl Copier {
             || link.now() >= link.started + lag::JUDGED_AFTER;
         // A difference that lasts is found again.
         is_informed
+            && !link.has_covered_stop()
             && (differed < ms
                 || Duration::from_millis(Clock::unix_ms().saturating_sub(differed)) > lag::JUDGED_AFTER)
     }

@@ -74,8 +74,17 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         // Nothing can be copied yet. After a failover, a list of many partitions would delay the clients that are going on.
         sleep(INTERVAL).await;
     }
-    let mut was_up = link.is_up();
+    let (mut was_up, mut has_led) = (link.is_up(), link.view().share.leads);
     loop {
+        let leads = link.view().share.leads;
+        if !std::mem::replace(&mut has_led, leads) && leads {
+            // They may have waited for a leader.
+            for partition in
+                link.partitions().values_mut().filter(|partition| partition.owner == Owner::Survey)
+            {
+                (partition.due, partition.failures) = (Now::ZERO, 0);
+            }
+        }
         if std::mem::replace(&mut was_up, link.is_up()) != was_up {
             // A standby that returns gets its settings before the copy goes on.
             (survey.configured, survey.compare_at, survey.settings_at) = Default::default();
@@ -160,11 +169,20 @@ impl Survey {
             assign(link, &view, log, of);
         }
         drop(partitions);
-        // A topic that another instance has created, or created again, must not seem deleted.
-        if !view.share.leads && view.up.contains(&link.target.id) {
-            let unknown =
-                topology.topics.keys().filter(|topic| has_places(topic) && link.topic_ids(topic).is_none());
-            let unknown = Vec::from_iter(unknown.cloned());
+        // What another instance has created, or created again, must not seem deleted.
+        if view.up.contains(&link.target.id) {
+            let copies = link.target.cluster.topology.load();
+            let has_grown = |topic: &str| {
+                copies.topics.get(topic).is_some_and(|copy| {
+                    let next = view.logs.of(topic).and_then(|logs| logs.get(copy.partitions.len()));
+                    next.and_then(|log| log.places(link.target.id)?.open()).is_some()
+                })
+            };
+            let is_unknown = |topic: &&Arc<str>| {
+                has_grown(topic)
+                    || (!view.share.leads && has_places(topic) && link.topic_ids(topic).is_none())
+            };
+            let unknown = Vec::from_iter(topology.topics.keys().filter(is_unknown).cloned());
             [&link.source, &link.target]
                 .iter()
                 .filter(|_| !unknown.is_empty())

@@ -7,6 +7,9 @@ use super::{Log, Places, Span};
 use crate::limits::COPY_SHORT_HISTORY;
 use std::ops::Range;
 
+/// Numbers left free by a cut. Nobody knows where the log had ended, so this is more than any copy lacks.
+const CUT_ROOM: i64 = 1_000_000_000_000;
+
 impl Log {
     /// Whether a cut could reach before its open span.
     pub fn can_be_cut(&self) -> bool {
@@ -15,8 +18,8 @@ impl Log {
 
     /// The log after a cut. `kept`: the offsets of the active cluster that still have their records. `None`: the cut is in the open span.
     ///
-    /// The longest copy ends at the number `copied`. Nobody knows where the log had ended, so the new span begins [in doubt](Self::in_doubt) at these `seconds`.
-    pub fn after_cut(&self, kept: &Range<i64>, copied: i64, seconds: u32) -> Option<Self> {
+    /// The longest copy ends at the number `copied`. A crash before the store must not change the new numbers, so they depend on no clock.
+    pub fn after_cut(&self, kept: &Range<i64>, copied: i64) -> Option<Self> {
         let open = self.open();
         if !self.can_be_cut() || !(0..open.real).contains(&kept.end) {
             return None;
@@ -38,7 +41,8 @@ impl Log {
             _ if places.diverged.is_some_and(|from| from <= shared) => places.clone(),
             _ => Places { diverged: Some(shared), is_void: false, ..places.clone() },
         });
-        spans.push(Span::open(self.in_doubt(open.real, seconds), open.cluster, kept.end));
+        let first = (copied.max(open.first) / CUT_ROOM + 2).saturating_mul(CUT_ROOM);
+        spans.push(Span::open(first, open.cluster, kept.end));
         Self::of(spans)?.placed(places.collect())
     }
 }
@@ -48,7 +52,7 @@ mod tests {
     use super::*;
 
     fn after_cut(log: &str, kept: Range<i64>) -> Option<String> {
-        log.parse::<Log>().unwrap().after_cut(&kept, 0, 9).map(|log| log.to_string())
+        log.parse::<Log>().unwrap().after_cut(&kept, 0).map(|log| log.to_string())
     }
 
     #[test]
@@ -56,10 +60,10 @@ mod tests {
         // The offsets 3 and 4 are hidden.
         let log = "0:0:0:3;100:0:5:7;102:0:7:|1/1//0:1:0:3;100:1:3:";
         for (end, spans, late) in [
-            (6, "0:0:0:3;100:0:5:6;9000000:0:6:", 101),
-            (4, "0:0:0:3;9000000:0:4:", 100),
-            (2, "0:0:0:2;9000000:0:2:", 2),
-            (0, "9000000:0:0:", 0),
+            (6, "0:0:0:3;100:0:5:6;2000000000000:0:6:", 101),
+            (4, "0:0:0:3;2000000000000:0:4:", 100),
+            (2, "0:0:0:2;2000000000000:0:2:", 2),
+            (0, "2000000000000:0:0:", 0),
         ] {
             assert_eq!(after_cut(log, 0..end), Some(format!("{spans}|1/1/{late}/0:1:0:3;100:1:3:")));
         }
@@ -69,6 +73,6 @@ mod tests {
     #[test]
     fn a_long_log_that_is_lost_whole_stays_on_its_standby() {
         let log = "0:0:0:20000;20000:0:20000:|1/1//0:1:0:";
-        assert_eq!(after_cut(log, 0..0).as_deref(), Some("9000000:0:0:|1/0//"));
+        assert_eq!(after_cut(log, 0..0).as_deref(), Some("2000000000000:0:0:|1/0//"));
     }
 }

@@ -152,9 +152,9 @@ impl ChainLogs {
     }
 
     /// Gives cut logs a new span, and returns whether there were any. `generation`: the next one.
-    pub(in super::super) fn take_cuts(&mut self, cuts: &[Cut], seconds: u32, generation: u64) -> bool {
-        let has_changed = !self.has_topics_of_move()
-            && cuts.iter().filter_map(|cut| self.take_cut(cut, seconds)).count() > 0;
+    pub(in super::super) fn take_cuts(&mut self, cuts: &[Cut], generation: u64) -> bool {
+        let has_changed =
+            !self.has_topics_of_move() && cuts.iter().filter_map(|cut| self.take_cut(cut)).count() > 0;
         if has_changed {
             self.has_switched = true;
             self.set_version(generation);
@@ -162,14 +162,10 @@ impl ChainLogs {
         has_changed
     }
 
-    fn take_cut(
-        &mut self,
-        Cut { log: (topic, partition), open, copied, kept }: &Cut,
-        seconds: u32,
-    ) -> Option<()> {
+    fn take_cut(&mut self, Cut { log: (topic, partition), open, copied, kept }: &Cut) -> Option<()> {
         let mut logs = self.logs.of(topic)?.to_vec();
         let log = logs.get_mut(usize::try_from(*partition).ok()?).filter(|log| log.open() == open)?;
-        *log = log.after_cut(kept, *copied, seconds)?;
+        *log = log.after_cut(kept, *copied)?;
         tracing::warn!(cluster = &*self.name(open.cluster), %topic, partition,
             "the active cluster has lost its records from offset {} on, as in an unclean election; offsets jump as at a failover", kept.end);
         log.all_places().iter().for_each(|places| self.sync.note_emptied(places.cluster, topic));

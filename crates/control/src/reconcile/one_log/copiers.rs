@@ -48,8 +48,10 @@ impl Reconciler {
         storing
             .extract_if(.., |(generation, _)| self.is_stored(*generation) || !Rule::StoredPlace.holds())
             .for_each(|(_, reply)| _ = reply.send(()));
-        let pairs = self.pairs(at, source);
+        let (pairs, follows) = (self.pairs(at, source), self.follows());
         let Some(logs) = &mut self.chains[at].one_log else { return };
+        // Only the leader can hold produces, and the delivery keeps its partitions while it waits.
+        logs.copiers.hold.take_if(|_| follows);
         logs.copiers.storing = storing;
         let Some(mut pairs) = pairs else { return };
         logs.copiers.in_use.clear();
@@ -235,7 +237,7 @@ impl Reconciler {
                 logs.change_places(&changes).then_some(reply)
             }
             Request::Cuts(cuts) => {
-                if logs.take_cuts(&cuts, super::plan::seconds(), self.generation + 1) {
+                if logs.take_cuts(&cuts, self.generation + 1) {
                     self.decide();
                 }
                 return;

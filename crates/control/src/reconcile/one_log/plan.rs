@@ -110,7 +110,7 @@ impl Plan {
 }
 
 /// The present as [`ChainSwitch::seconds`].
-pub(super) fn seconds() -> u32 {
+fn seconds() -> u32 {
     u32::try_from((Clock::unix_ms() / 1000).saturating_sub(FIXED_DAY)).unwrap_or(u32::MAX)
 }
 

@@ -171,7 +171,7 @@ fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
         }
         link.tell_fleet(key, Some(why));
     }
-    link.edit(key, |partition| partition.alarm = alarm);
+    link.set_alarm(key, alarm);
 }
 
 /// A standby is not in sync if it has less than answers have relied on.
