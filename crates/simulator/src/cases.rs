@@ -186,6 +186,16 @@ const WORLD: &[Case] = &[
         &[KILL, RETURN, SWITCH, QUIET, change(Change::DeepElection), DESTROY],
     ),
     case("unclean-election-after-a-rejoin", world, &[SWITCH.pause(500), change(Change::DeepElection)]),
+    case(
+        "crash-before-a-cut-is-stored",
+        world,
+        &[SWITCH, change(Change::DeepElection).fault(0, Fault::Disk(Duration::from_secs(2)))],
+    ),
+    case(
+        "unclean-election-after-a-switch-back",
+        world,
+        &[SWITCH.pause(1_100), SWITCH, change(Change::DeepElection)],
+    ),
     case("unclean-election-on-a-standby", world, &[change(Change::UncleanElection(At::Standby)), DESTROY]),
     case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
 ];

@@ -60,8 +60,20 @@ impl Machine {
 
     /// Runs all processes until a task has ended, or for `limit`.
     pub(crate) fn finish<T>(&mut self, task: &mut Task<T>, limit: Duration) -> Option<T> {
+        self.watch(task, limit, || {})
+    }
+
+    /// The same, with a look at the world after each turn.
+    pub(crate) fn watch<T>(
+        &mut self,
+        task: &mut Task<T>,
+        limit: Duration,
+        mut look: impl FnMut(),
+    ) -> Option<T> {
         let deadline = sys::now() + limit;
-        while task.is_empty() && self.next_turn(deadline) {}
+        while task.is_empty() && self.next_turn(deadline) {
+            look();
+        }
         task.try_recv().ok()
     }
 

@@ -116,9 +116,22 @@ impl Stage {
 
     /// Waits until one of these servers has taken a request.
     pub(crate) fn ask(&mut self, servers: &[String], request: &Request) -> Result<(), String> {
+        self.ask_watching(servers, request, || {})
+    }
+
+    /// The same, with a look at the world after each turn.
+    pub(crate) fn ask_watching(
+        &mut self,
+        servers: &[String],
+        request: &Request,
+        mut look: impl FnMut(),
+    ) -> Result<(), String> {
         self.poll(|stage| {
             let mut answer = stage.machine.spawn(PROCESS, request.clone().send(servers.to_vec(), PROCESS));
-            stage.answer(&mut answer)
+            stage
+                .machine
+                .watch(&mut answer, PATIENCE / 4, &mut look)
+                .unwrap_or_else(|| Err("no answer".into()))
         })
     }
 

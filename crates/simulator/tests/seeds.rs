@@ -119,6 +119,8 @@ fn no_change_on_the_clusters_has_a_violation() {
         "unclean-election-behind-a-failover",
         "unclean-election-behind-a-failback",
         "unclean-election-after-a-rejoin",
+        "unclean-election-after-a-switch-back",
+        "crash-before-a-cut-is-stored",
         "unclean-election-on-a-standby",
         "fetch-quota",
     ] {

@@ -39,8 +39,8 @@ const SLOW_READ: [Duration; 2] = [Duration::from_secs(7), Duration::from_secs(40
 pub(super) struct World {
     /// The owner has set a retention, so defaults do not count.
     has_override: bool,
-    /// The defaults differ, so a cluster may have an override of Pointsman.
-    has_unequal_defaults: bool,
+    /// One cluster may have an override, which follows a new default only when the settings are compared.
+    has_unequal_settings: bool,
     /// What has happened to the cluster that is down.
     damage: Option<Event>,
 }
@@ -61,6 +61,14 @@ impl Play {
             Some(_) => {}
             // Otherwise two changes could take one copy each.
             None => self.stage.await_ready()?,
+        }
+        if self.stage.setup.fails_back
+            && matches!(change, Change::DeleteCopy | Change::DeleteRecords(At::Standby))
+        {
+            // A ready standby is about to take over, and the deletion would be one on the active cluster.
+            self.stage.machine.run_for(COPIED_WITHIN);
+            self.stage.await_switch(0)?;
+            self.stage.await_ready()?;
         }
         self.burst();
         self.stage.setup.clusters().for_each(|name| self.note_held(name, &self.orders));
@@ -89,23 +97,21 @@ impl Play {
     fn make(&mut self, change: Change) -> Result<Event, String> {
         let (event, made) = match change {
             Change::Retention(At::Standby, time) => {
+                self.world.has_unequal_settings = true;
                 (Event::StandbyDamage, self.set(At::Standby, RETENTION, &millis(time)))
             }
             Change::Retention(at, time) => (Event::Retention, self.set_retention(at, time)),
             Change::RefusedRetention => (Event::Retention, self.refuse_retention()),
             Change::Defaults(time) => (Event::Retention, self.set_defaults(time)),
             Change::StandbyDefault => {
-                self.world.has_unequal_defaults = true;
+                self.world.has_unequal_settings = true;
                 (Event::StandbyDamage, self.set_default(At::Standby, TINY))
             }
             Change::CompactCopy => (Event::StandbyDamage, self.compact_copy()),
             Change::DeleteRecords(At::Pointsman) => (Event::Deletion, self.delete_records()),
             Change::DeleteRecords(At::Active) => (Event::Deletion, self.delete_directly(At::Active)),
             Change::DeleteRecords(At::Standby) => (Event::StandbyDamage, self.delete_directly(At::Standby)),
-            Change::DeleteCopy => {
-                let Target { servers, orders, .. } = self.target(At::Standby)?;
-                (Event::StandbyDamage, self.stage.ask(&servers, &Request::delete_topic(&orders)))
-            }
+            Change::DeleteCopy => (Event::StandbyDamage, self.delete_copy()),
             Change::Recreate => (Event::Deletion, self.recreate()),
             Change::Write(at) => {
                 let topics = self.followed.clone();
@@ -193,11 +199,11 @@ impl Play {
     fn set_defaults(&mut self, time: Duration) -> Result<(), String> {
         self.set_default(At::Standby, time)?;
         self.set_default(At::Active, time)?;
-        if self.world.has_unequal_defaults {
+        if self.world.has_unequal_settings {
             self.custody(&self.orders, |custody| custody.note_setting(sys::now()));
         }
-        let delay = if self.world.has_unequal_defaults { SETTINGS_WITHIN } else { Duration::ZERO };
-        self.world.has_unequal_defaults = false;
+        let delay = if self.world.has_unequal_settings { SETTINGS_WITHIN } else { Duration::ZERO };
+        self.world.has_unequal_settings = false;
         if !self.world.has_override {
             self.custody(&self.orders, |custody| custody.set_retention(sys::now() + delay, time));
         }
@@ -226,6 +232,17 @@ impl Play {
             let deleted = &before - &self.stage.held(cluster, &self.orders.name);
             self.custody(&self.orders, |custody| custody.release(since, deleted));
         }
+        Ok(())
+    }
+
+    /// The copy goes on while the request is in flight.
+    fn delete_copy(&mut self) -> Result<(), String> {
+        let Target { cluster: name, servers, orders } = self.target(At::Standby)?;
+        let (cluster, mut held) = (self.stage.cluster(name).clone(), HashSet::new());
+        self.stage.ask_watching(&servers, &Request::delete_topic(&orders), || {
+            held.extend(id_list(&cluster, &orders))
+        })?;
+        self.custody(&self.orders, |custody| custody.note_held(&self.stage.setup.shown(name), held));
         Ok(())
     }
 

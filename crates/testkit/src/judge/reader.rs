@@ -189,7 +189,11 @@ impl<'a> Replay<'a> {
         });
         let is_truncated =
             !topic.is_table && self.evidence.truncations(&write.id, Effect::TruncatedLate).next().is_some();
-        if is_late || is_truncated || self.may_be_stranded(write) {
+        // Its owner has deleted the first instance. Whether it may have a second one is judged apart.
+        let is_second = !topic.is_table
+            && write.offset.is_some_and(|first| first < read.offset)
+            && !topic.custody.is_owed(write, read.at);
+        if is_late || is_truncated || is_second || self.may_be_stranded(write) {
             Kind::Late
         } else if !writer.is_idempotent && self.evidence.allows(Effect::Retried, &write.flight(read.at)) {
             Kind::RetryOutOfOrder
