@@ -201,7 +201,8 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             let mut own = before.remove(key).unwrap_or_default();
             partition.memory.lag = own.lag(&standing, now);
             // A short copy is whole from its start, and the records that it lacks may be old.
-            let lacks_all = standing.missing > 0 && standing.missing == standing.records;
+            let was_empty = std::mem::replace(&mut partition.was_empty, standing.records == 0);
+            let lacks_all = !was_empty && standing.missing > 0 && standing.missing == standing.records;
             standing.evidence.lag =
                 partition.memory.lag.max(if lacks_all { COPY_READY_LAG } else { Duration::ZERO });
             is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();

@@ -148,6 +148,7 @@ impl Lanes {
         let (kind, batch_bytes) = (copying.kind(link, &log.0), Some(copying.packing.batch_bytes));
         link.edit(log, |of| {
             (of.owner, of.cursor, of.batch_bytes) = (Owner::Lane, Some(copying.cursor), batch_bytes);
+            of.peers_stop = None;
         });
         link.activity().note_seen(&log.0, log.1, copying.cursor.offset);
         copying.mark(link, log);
@@ -496,7 +497,7 @@ impl Lane {
                 // The broker may have taken it for the repetition of a misplaced batch.
                 let is_taken = offset < of.cursor.offset && of.cursor.run.is_none();
                 self.link.edit(log, |known| {
-                    known.cursor = is_taken.then(|| of.cursor.with_other_id(known.failures))
+                    known.cursor = is_taken.then(|| of.cursor.with_other_id(known.failures));
                 });
                 self.remove(
                     log,

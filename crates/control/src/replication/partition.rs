@@ -32,6 +32,8 @@ pub(super) struct Partition {
     pub(super) tried_epoch: i32,
     /// While this instance checks the copy of another one: why that one has stopped.
     pub(super) peers_stop: Option<String>,
+    /// Its log was empty at the last measurement.
+    pub(super) was_empty: bool,
     pub(super) uncut: Option<Uncut>,
     /// On a follower: until when the leader may not have seen that the copy needs an audit.
     pub(super) doubted_until: Now,
@@ -107,7 +109,7 @@ impl Partition {
     pub(super) fn need(&self) -> Option<&String> {
         match &self.fault {
             Some(Fault::Lasting(why)) => Some(why),
-            _ => self.alarm.as_ref(),
+            _ => self.alarm.as_ref().or(self.peers_stop.as_ref()),
         }
     }
 

@@ -121,6 +121,7 @@ async fn rest(link: &Link, longest: Duration) {
 /// Gives a partition to the survey or to another instance, and ends a pause whose cause has passed.
 fn assign(link: &Link, view: &View, log: &Log, partition: &mut Partition) {
     let is_own = link.owns(view, log, partition);
+    partition.peers_stop.take_if(|_| is_own);
     let owner = if is_own || link.needs_check(log) { Owner::Survey } else { Owner::Peer };
     if owner != partition.owner || (owner == Owner::Peer && partition.due <= link.now()) {
         partition.peers_stop = partition.need().filter(|_| owner == Owner::Survey && !is_own).cloned();

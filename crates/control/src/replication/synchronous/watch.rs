@@ -89,7 +89,7 @@ impl Watcher {
     /// The open place of a partition that this broker leads and another instance copies.
     fn place(&self, (log, id): &PartitionId) -> Option<Span> {
         let link = &self.standby.link;
-        let is_peers = link.partitions().get(log)?.owner == Owner::Peer;
+        let is_peers = link.partitions().get(log)?.owner == Owner::Peer && !link.needs_check(log);
         (is_peers && link.target.leader(log) == Ok(self.node) && link.topic_ids(&log.0)?[0] == *id)
             .then(|| link.whole_place(log))?
     }
@@ -99,7 +99,7 @@ impl Watcher {
         for &(of @ (log @ (topic, index), _), place, number) in own {
             let polled = &link.target.cluster.ends;
             let first = polled.start(topic, *index).unwrap_or(0).max(place.real);
-            if marks.copied(of) < place.number(first) {
+            if marks.relied_on(of) < place.number(first) {
                 marks.set(of, place.number(first), false);
             }
             // The last batch speaks for those before it.

@@ -145,10 +145,13 @@ impl Marks {
         epochs.seen > epochs.checked
     }
 
-    /// The leader of this epoch has all that the copy has. A session that knows a later one says so before each need.
+    /// The leader of this epoch has all that the copy has.
     pub fn note_check(&self, of: &PartitionId, epoch: i32) {
         let mut table = lock(&self.0);
-        table.epochs.insert(of.clone(), Epochs { checked: epoch, seen: epoch });
+        // Without topic ids, the epochs of a topic that was created again begin anew.
+        let known = table.epochs.get(of).filter(|known| known.checked <= epoch);
+        let seen = known.map_or(epoch, |known| known.seen.max(epoch));
+        table.epochs.insert(of.clone(), Epochs { checked: epoch, seen });
         wake_met(table, of);
     }
 

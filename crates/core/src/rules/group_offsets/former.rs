@@ -4,7 +4,7 @@
 //! edits those answers. Afterwards they look as if the group had always committed on this chain.
 
 use super::{
-    Next, Then, call, has_only_copies, name_of,
+    Next, Then, call, entries, has_only_copies, name_of,
     remembered::{self, Remembered},
 };
 use crate::{
@@ -209,7 +209,14 @@ impl Lookup {
             for (cluster, answer) in self.own.iter().zip(&mut *answers) {
                 let partition = match &newest {
                     Some(newest) if group.is_all && newest.all.is_empty() => None,
-                    Some(newest) => Some(newest.partition(*cluster, place.1)),
+                    Some(newest) => {
+                        // An entry that stays as it is keeps its leader epoch.
+                        let right = newest.partition(*cluster, place.1);
+                        let same = group
+                            .get(*cluster, place)
+                            .filter(|stored| entries::read(stored) == entries::read(&right));
+                        Some(right.with("CommittedLeaderEpoch", same.map_or(-1, entries::epoch)))
+                    }
                     // The client gets the cluster's own error.
                     None => group.get(*cluster, place).cloned(),
                 };

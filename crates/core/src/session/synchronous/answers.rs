@@ -107,7 +107,9 @@ impl Session {
             ApiKey::PRODUCE if Rule::Acknowledgement.holds() => {
                 held.needs = reading.needs(PRODUCED, |of, _| of.int("BaseOffset").saturating_add(1));
                 // A resent batch from before the open span is copied.
-                held.needs.retain(|need| need.number > 0 || entry.duplicates.is_empty());
+                held.needs.retain(|need| {
+                    need.number > 0 || entry.duplicates.iter().all(|(known, _)| *known != need.of.0)
+                });
             }
             ApiKey::FETCH if Rule::Watermark.holds() => reading.fetch(&mut held),
             ApiKey::SHARE_FETCH => {
