@@ -205,6 +205,11 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
+    case(
+        "failback-right-after-a-deletion",
+        |usual| Setup { fails_back: true, ..world(usual) },
+        &[KILL, RETURN.pause(0), change(Change::DeleteRecords(At::Standby))],
+    ),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case(

@@ -153,6 +153,7 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
+        ("failback-right-after-a-deletion", FALSE_GREEN),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),

@@ -62,14 +62,6 @@ impl Play {
             // Otherwise two changes could take one copy each.
             None => self.stage.await_ready()?,
         }
-        if self.stage.setup.fails_back
-            && matches!(change, Change::DeleteCopy | Change::DeleteRecords(At::Standby))
-        {
-            // A ready standby is about to take over, and the deletion would be one on the active cluster.
-            self.stage.machine.run_for(COPIED_WITHIN);
-            self.stage.await_switch(0)?;
-            self.stage.await_ready()?;
-        }
         self.burst();
         self.stage.setup.clusters().for_each(|name| self.note_held(name, &self.orders));
         let since = sys::now();
@@ -81,6 +73,13 @@ impl Play {
         self.stage.machine.run_for(time_to_notice(change));
         self.note(event, Scope::All, since);
         Ok(())
+    }
+
+    /// A failback follows as soon as its cluster is ready.
+    pub(super) fn await_failback(&mut self) -> Result<(), String> {
+        self.stage.await_ready()?;
+        self.stage.machine.run_for(COPIED_WITHIN);
+        self.stage.await_switch(0).map(drop)
     }
 
     /// Pointsman meets the changes of an outage at the return, which began at this time.
@@ -240,7 +239,7 @@ impl Play {
         let Target { cluster: name, servers, orders } = self.target(At::Standby)?;
         let (cluster, mut held) = (self.stage.cluster(name).clone(), HashSet::new());
         self.stage.ask_watching(&servers, &Request::delete_topic(&orders), || {
-            held.extend(id_list(&cluster, &orders))
+            held.extend(id_list(&cluster, &orders));
         })?;
         self.custody(&self.orders, |custody| custody.note_held(&self.stage.setup.shown(name), held));
         Ok(())
