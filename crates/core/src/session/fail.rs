@@ -97,8 +97,7 @@ impl Session {
     pub(crate) fn switch(&mut self, switched: Switched, now: Now, out: &mut Output) {
         if switched.consume {
             self.reads.end_sessions();
-            // At the fence, so that members commit before they learn the next leader epoch.
-            self.release_deferred(Now::MAX);
+            self.extend_deferred(now);
         }
         if let Some(incoming) = self.incoming.as_mut().filter(|_| switched.produce) {
             incoming.expire();

@@ -55,8 +55,14 @@ fn a_heartbeat_in_flight_waits_as_long_as_those_of_the_other_members() {
 }
 
 #[test]
-fn the_fence_of_the_next_switch_ends_the_wait() {
+fn a_second_switch_extends_the_wait_and_the_fence_of_a_third_ends_it() {
     let mut world = waiting();
+    world.rig.wait(REJOIN_DELAY / 2);
+    world.rig.fence();
+    world.switch_home("0:0:0:200;201:1:70:80;212:0:200:");
+    world.rig.wait(REJOIN_DELAY.saturating_sub(MS));
+    assert!(world.rig.replies().is_empty());
+
     world.rig.fence();
     assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
 }

@@ -10,6 +10,7 @@
 use crate::{
     Now,
     limits::REJOIN_DELAY,
+    rules::Side,
     session::{ExchangeId, Session, pipeline::exchange::State},
 };
 use pointsman_wire::ApiKey;
@@ -34,7 +35,31 @@ impl Session {
             && let Some(exchange) = self.exchange(id)
             && let State::Ready(frame) = &exchange.state
         {
-            exchange.state = State::Deferred { frame: frame.clone(), until };
+            exchange.state = State::Deferred { frame: frame.clone(), until, is_extended: false };
+        }
+    }
+
+    /// Takes the fence or the end of a further switch. Held answers wait as long as those of the members whose heartbeats come later.
+    ///
+    /// A third switch releases them at its fence, before members learn the next leader epoch. Otherwise their sessions could time out.
+    pub(crate) fn extend_deferred(&mut self, now: Now) {
+        let is_fenced = self.virtual_cluster.home().waits(Side::Consume);
+        for id in self.pipeline.ids() {
+            let Some(State::Deferred { frame, is_extended, .. }) =
+                self.exchange_of(id).map(|exchange| &exchange.state)
+            else {
+                continue;
+            };
+            if is_fenced && !is_extended {
+                continue;
+            }
+            let state = match self.rejoin_time(id, now).filter(|_| !is_extended) {
+                Some(until) => State::Deferred { frame: frame.clone(), until, is_extended: true },
+                None => State::Ready(frame.clone()),
+            };
+            if let Some(exchange) = self.exchange(id) {
+                exchange.state = state;
+            }
         }
     }
 
@@ -55,7 +80,7 @@ impl Session {
     pub(crate) fn release_deferred(&mut self, time: Now) {
         for id in self.pipeline.ids() {
             if let Some(exchange) = self.exchange(id)
-                && let State::Deferred { frame, until } = &exchange.state
+                && let State::Deferred { frame, until, .. } = &exchange.state
                 && *until <= time
             {
                 exchange.state = State::Ready(frame.clone());

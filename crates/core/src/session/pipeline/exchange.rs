@@ -101,8 +101,8 @@ pub(crate) enum State {
     Asking(Box<Asking>),
     /// The answer names topics that the topology does not know yet.
     Held { frame: BytesMut, peer: Peer, until: Now },
-    /// The frame for the client, which it does not get yet.
-    Deferred { frame: Bytes, until: Now },
+    /// The frame for the client, which it does not get yet. It waits for at most one further switch.
+    Deferred { frame: Bytes, until: Now, is_extended: bool },
     /// The answer is made elsewhere.
     Late(Arc<Late>),
     /// A background job works on it.
