@@ -85,7 +85,7 @@ fn a_cancelled_failover_keeps_the_pin() {
     world.direct[PRIMARY].until_read(ORDERS, "a b");
     let world = obstructed(world);
     world.kill(SECONDARY);
-    until_eq(|| world.status()["virtual_clusters"][0]["switches_total"].as_u64() >= Some(2), &true);
+    until_eq(|| world.status()["virtual_clusters"][0]["switches"][0]["to"].take(), &"primary");
 
     world.revive(SECONDARY);
 
