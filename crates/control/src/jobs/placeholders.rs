@@ -65,6 +65,8 @@ struct Task {
     /// Dropped when the switch need not wait for it any more.
     joining: Option<TaskTrackerToken>,
     ended: CancellationToken,
+    /// The process stops.
+    stop: CancellationToken,
     /// That of the target's brokers.
     delay: Duration,
 }
@@ -82,6 +84,13 @@ impl Forming {
     }
 }
 
+impl Task {
+    /// A process that stops drops its [`Forming`] too, and polls each task once more. Its placeholders stay for the next one.
+    fn is_dismissed(&self) -> bool {
+        self.ended.is_cancelled() && !self.stop.is_cancelled()
+    }
+}
+
 impl Placeholders {
     /// Forms these groups, and takes over the placeholders that another process has left on the target.
     pub(crate) fn start(self, mut groups: Vec<Box<str>>, until: Now, tasks: &Tasks) -> Forming {
@@ -90,8 +99,8 @@ impl Placeholders {
         groups.retain(|group| !inherited.contains_key(group));
         let forming =
             Forming { target, until, joining: TaskTracker::new(), _ends: ended.clone().drop_guard() };
-        let (this, task) =
-            (Arc::new(self), Task { joining: Some(forming.joining.token()), ended, delay: DEFAULT_DELAY });
+        let (this, joining) = (Arc::new(self), Some(forming.joining.token()));
+        let task = Task { joining, ended, stop: tasks.stop.clone(), delay: DEFAULT_DELAY };
         let inherited = inherited.into_iter().map(|(group, placeholder)| (group, Some(placeholder)));
         tasks.spawn(this.clone().run(inherited.collect(), task.clone()));
         tasks.spawn(Box::pin(async move {
@@ -199,7 +208,7 @@ impl Placeholders {
         let (mut joined, mut last_join) = (0, Instant::now());
         loop {
             match target.heartbeat(own).await {
-                Ok(Seen::Stable) if has_changed || task.ended.is_cancelled() => return Ok(()),
+                Ok(Seen::Stable) if has_changed || task.is_dismissed() => return Ok(()),
                 Ok(Seen::Stable) => has_changed = moving.has_changed().await,
                 Ok(Seen::Rebalancing(found)) => {
                     if found.members.len() > joined {
