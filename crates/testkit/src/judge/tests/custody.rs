@@ -83,3 +83,15 @@ fn an_unclean_election_makes_only_truncated_records_late() {
     assert_eq!(day("1").found(), [Late]);
     assert_eq!(day("0").found(), [OutOfOrder]);
 }
+
+#[test]
+fn a_second_instance_of_a_deleted_record_is_judged_as_a_duplicate_and_not_as_disorder() {
+    let found = |deleted| {
+        let day = log("aaa", &[1, 2, 0]).writer(|writer| writer.writes[0].offset = Some(0));
+        let day = day.reader(|reader| reader.reads[2].offset = 3);
+        let found = day.custody(|custody| custody.release(s(50), ids(deleted))).found();
+        [Duplicate, OutOfOrder].map(|kind| found.contains(&kind))
+    };
+    assert_eq!(found(""), [true, true]);
+    assert_eq!(found("0"), [true, false]);
+}
