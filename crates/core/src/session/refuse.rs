@@ -254,8 +254,10 @@ pub(crate) fn partition(shape: &Partitions, index: i32, code: i16) -> Struct {
 
 /// The slot that leads a partition, and its epoch.
 pub(crate) fn current_leader(cx: &Context<'_>, topic: &str, partition: i32) -> Option<(i32, i32)> {
-    let known = cx.topology.topics.get(topic)?.partitions.get(usize::try_from(partition).ok()?)?;
-    let is_known = known.leader >= 0 && known.epoch >= 0;
+    let found = cx.topology.topics.get(topic)?;
+    let known = found.partitions.get(usize::try_from(partition).ok()?)?;
+    // Without an id the topic may have been created again unnoticed, with lower epochs. A client never goes back to those.
+    let is_known = known.leader >= 0 && (known.epoch == 0 || (known.epoch > 0 && !found.id.is_nil()));
     is_known.then(|| (cx.leader_slot(topic, partition, known.leader), cx.virtual_epoch(known.epoch)))
 }
 

@@ -156,6 +156,26 @@ fn the_answer_names_the_new_leader_with_a_newer_epoch() {
 }
 
 #[test]
+fn a_topic_without_an_id_gets_no_hint_with_an_epoch_that_its_successor_may_lack() {
+    let mut rig = Rig::new();
+    let mut topics = secondary_topics();
+    for topic in &mut topics {
+        topic.id = uuid::Uuid::nil();
+    }
+    rig.secondary = crate::harness::cluster("secondary", topics);
+    rig.ask(0, 10, &produce(&[("orders", &[0])], -1, None));
+    rig.sent_one();
+
+    rig.switch();
+
+    let reply = rig.reply();
+    let mut partitions = reply.structs("Responses").flat_map(|topic| topic.structs("PartitionResponses"));
+    let partition = partitions.next().expect("one");
+    assert_eq!(partition.i16("ErrorCode"), 6);
+    assert!(partition.nested("CurrentLeader").is_none_or(|leader| leader.i32("LeaderId") == -1));
+}
+
+#[test]
 fn connections_to_every_broker_of_the_old_cluster_end() {
     let mut rig = Rig::new();
     rig.ask(2, 5, &list_offsets(&[("orders", &[0, 1]), ("lines", &[2])]));
