@@ -242,6 +242,17 @@ fn a_cut_is_found_after_a_crash_although_the_log_has_grown_back() {
 }
 
 #[test]
+fn a_reader_of_a_cut_that_the_instance_lacks_waits_for_a_limited_time() {
+    let world = World::copied(2, "a");
+    world.switch(SECONDARY);
+    world.client.until_read(ORDERS, "a");
+    let fetch = || world.client.fetch(ORDERS, 2_000_000_000_003).map(|fetched| fetched.records.len());
+
+    assert_eq!(fetch(), Ok(0));
+    until_eq(|| fetch().is_err(), &true);
+}
+
+#[test]
 fn a_late_value_does_not_bring_back_a_key_whose_tombstone_has_expired() {
     let world = World::new(2).start();
     world.client.create(TABLE.0, 1, &[COMPACTED[0], ("delete.retention.ms", "1")]);

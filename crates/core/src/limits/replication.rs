@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+/// How long a reader waits for the span of a cut that it has read already. Then its position is out of range.
+pub const CUT_WAIT: Duration = Duration::from_secs(10);
 /// The most bytes of one batch after decompression: 64 times what a broker accepts by default.
 pub const COPY_PLAIN_BATCH: usize = 64 << 20;
 /// Batches of a partition in flight. A broker recognises only the last five of a producer.

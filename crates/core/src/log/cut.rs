@@ -16,6 +16,11 @@ impl Log {
         self.is_replicated() && self.open().real > 0 && !self.open().cluster.is_foreign()
     }
 
+    /// Whether a reader can have this number only from a cut that this log lacks.
+    pub(crate) fn is_beyond_cut(&self, number: i64) -> bool {
+        (CUT_ROOM..3 * CUT_ROOM).contains(&number.saturating_sub(self.open().first)) && self.can_be_cut()
+    }
+
     /// The log after a cut. `kept`: the offsets of the active cluster that still have their records. `None`: the cut is in the open span.
     ///
     /// The longest copy ends at the number `copied`. A crash before the store must not change the new numbers, so they depend on no clock.

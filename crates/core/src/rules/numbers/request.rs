@@ -7,6 +7,7 @@ use super::{
 use crate::{
     Now,
     cluster::LogOffsets,
+    limits::CUT_WAIT,
     log::{ClusterId, Log, Position, Section},
     rules::{Context, request::Scan},
     snapshot::OneLog,
@@ -30,6 +31,18 @@ pub(crate) struct Reader {
     behind: LogOffsets,
     /// The partitions among these in which it has gone to the first record during an outage. There it counts as a new reader.
     rewound: LogOffsets,
+    /// Since when it has asked for a position that [lies beyond a cut](Log::is_beyond_cut).
+    beyond_since: Option<Now>,
+}
+
+impl Reader {
+    /// Since when such a position waits for its span, which a crash may have lost or only another instance has yet. `None`: the wait is over.
+    #[cold]
+    fn awaits_cut(&self, now: Now) -> Option<Now> {
+        // Much later it is another cut.
+        let since = self.beyond_since.filter(|since| now < *since + 6 * CUT_WAIT).unwrap_or(now);
+        (now < since + CUT_WAIT).then_some(since)
+    }
 }
 
 /// Positions of a client that nothing can be read from, because no record is left before the end of their span. A response cannot advance the
@@ -64,9 +77,11 @@ pub(crate) fn ask(
     scan: &mut Scan,
     reader: &mut Reader,
     cx: &Context<'_>,
+    now: Now,
 ) -> Result<(), DecodeError> {
     let message = key.request(version)?;
-    let mut asker = Asker { key, version, scan, reader, cx, count: 0, epoch_at: None, elsewhere: Vec::new() };
+    let mut asker =
+        Asker { key, version, scan, reader, cx, now, count: 0, epoch_at: None, elsewhere: Vec::new() };
     walk_mut(message, version, body, |event, bytes| asker.event(event, bytes))?;
     for at in asker.elsewhere {
         body[at..at + 4].fill(0xff);
@@ -83,6 +98,7 @@ struct Asker<'a> {
     scan: &'a mut Scan,
     reader: &'a mut Reader,
     cx: &'a Context<'a>,
+    now: Now,
     /// Partitions so far, with the one at hand.
     count: usize,
     /// Where its current leader epoch stands in the body.
@@ -153,6 +169,12 @@ impl Asker<'_> {
         let offset = read_i64(bytes);
         let Some((one_log, log, topic, partition)) = self.log().filter(|_| offset >= 0) else { return };
         let at = Position::from_client(self.reader.finished.next(topic, partition, offset));
+        if log.is_beyond_cut(at.number)
+            && let Some(since) = self.reader.awaits_cut(self.now)
+        {
+            self.reader.beyond_since = Some(since);
+            return self.note(Asked::Nothing);
+        }
         let reading = log.read(at, &one_log.clusters, start(one_log, topic, partition));
         if reading.section.is_some_and(|section| !one_log.is_reachable(section.cluster())) {
             // The records of a foreign cluster would not be offered again, so the reader waits for it.

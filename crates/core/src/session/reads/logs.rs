@@ -54,7 +54,7 @@ impl Session {
             self.reads.reader.since.get_or_insert(now);
         }
         if numbers::logs(api.0, cx).is_some() {
-            let asked = numbers::request::ask(api, body, &mut exchange.scan, &mut self.reads.reader, cx);
+            let asked = numbers::request::ask(api, body, &mut exchange.scan, &mut self.reads.reader, cx, now);
             debug_assert!(asked.is_ok(), "it was walked before");
             if spares_errors {
                 let scan = &mut *exchange.scan;
