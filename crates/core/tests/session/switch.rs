@@ -162,7 +162,7 @@ fn a_topic_without_an_id_gets_no_hint_with_an_epoch_that_its_successor_may_lack(
     for topic in &mut topics {
         topic.id = uuid::Uuid::nil();
     }
-    rig.secondary = crate::harness::cluster("secondary", topics);
+    rig.secondary = crate::harness::cluster("secondary", Some(topics));
     rig.ask(0, 10, &produce(&[("orders", &[0])], -1, None));
     rig.sent_one();
 
