@@ -33,7 +33,7 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    batch::{BatchEvent, BatchHeader, Batches},
+    batch::BatchHeader,
     cursor::{Event, Kind},
     edit::walk,
     error::DecodeError,
@@ -301,7 +301,8 @@ pub fn translate(
 ) -> Result<(), ScanError> {
     let (shape, keys, room) = (shape(rule), key_entity(rule), room(rule));
     let (key, current, renewed, known) = (rule.key, -1, None, None);
-    let mut scanner = Scanner { scan, shape, keys, key, current, renewed, room, cx, known, len: body.len() };
+    let mut scanner =
+        Scanner { scan, shape, keys, key, version, current, renewed, room, cx, known, len: body.len() };
     if ApiKey(message.key) != ApiKey::PRODUCE || !scanner.produce(version, body) {
         whole::visit(
             message,
@@ -361,6 +362,7 @@ struct Scanner<'a> {
     shape: Option<&'static Partitions>,
     keys: Entity,
     key: ApiKey,
+    version: i16,
     /// Bytes of the body.
     len: usize,
     /// The leader epoch that the client takes for the newest of the partition at hand, as the active cluster knows it.
@@ -554,17 +556,7 @@ impl<'a> Scanner<'a> {
             return;
         }
         let place = self.scan.topics.get(partition.topic).map(|topic| (topic, partition.index));
-        let mut batches = Batches::new(bytes.len());
-        // What follows a batch that is no batch is left as it is: the broker will refuse it.
-        while let Ok(Some(next)) = batches.next(&bytes[batches.position()..]) {
-            match next {
-                BatchEvent::Header { at, header: Some(header), .. } => {
-                    patch_batch(&mut bytes[at..], &header, place, self.cx);
-                }
-                BatchEvent::End => return,
-                _ => {}
-            }
-        }
+        producers::patch_batches(bytes, self.version, place, self.cx);
     }
 }
 

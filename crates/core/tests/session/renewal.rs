@@ -249,3 +249,50 @@ fn while_a_switch_waits_open_transactions_end_and_none_begins() {
     assert_eq!(add_error(&rig.reply()), 51);
     assert!(rig.sent().is_empty());
 }
+
+#[test]
+fn a_batch_that_overtakes_the_one_refused_for_a_renewal_shifts_no_sequence() {
+    for streamed in [false, true] {
+        let mut rig = rig();
+        let producer = init(&mut rig, 5, 0);
+        rig.switch();
+        let send = |rig: &mut Rig, sequence| {
+            let body = produce_records(ONE, &sound(producer.0, sequence, TRANSACTIONAL, 50));
+            if streamed {
+                assert!(feed(rig, &frame(12, &body), [99]));
+            } else {
+                rig.ask(0, 12, &body);
+            }
+        };
+        send(&mut rig, 0);
+        assert_eq!(errors(0, &rig.reply())[0].2, 51);
+        renew(&mut rig, 70, 4);
+        send(&mut rig, 1);
+        assert_eq!(errors(0, &rig.reply())[0].2, 6);
+
+        for sequence in [0, 1] {
+            send(&mut rig, sequence);
+
+            let sent = rig.sent_pieces().0.remove(0);
+            assert_eq!(of_batch(&sent), ((70, 4), sequence));
+            rig.answer(&sent, &good(&sent));
+            rig.reply();
+        }
+    }
+}
+
+#[test]
+fn a_producer_that_takes_up_kip_890_within_an_epoch_begins_at_sequence_0() {
+    let mut rig = rig();
+    let producer = init(&mut rig, 5, 0);
+    transaction(&mut rig, producer, 0, 0);
+    rig.switch();
+    let body = produce_records(ONE, &sound(producer.0, 1, TRANSACTIONAL, 50));
+    rig.ask(0, 12, &body);
+    rig.reply();
+    renew(&mut rig, 70, 4);
+
+    rig.ask(0, 12, &body);
+
+    assert_eq!(of_batch(&rig.sent_one()), ((70, 4), 0));
+}

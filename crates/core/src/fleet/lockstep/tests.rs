@@ -184,7 +184,8 @@ fn a_renewed_producer_and_its_sequence_numbers_outlive_each_instance() {
     fleet.renew(0, 1);
     for (at, sequence) in [(0, 40), (1, 41), (2, 42), (0, 43)] {
         assert_eq!(fleet.batch(at, 1), Some(Next::Pass));
-        let sent = fleet.request(at, |holders, _| holders.batch(P, sequence, (&topic, 0), 1)).flatten();
+        let sent =
+            fleet.request(at, |holders, _| holders.batch(P, sequence, false, (&topic, 0), 1)).flatten();
         assert_eq!(sent, Some((Identity { id: 70, epoch: 0 }, sequence - 40)));
         fleet.crash(at);
         fleet.run(15);

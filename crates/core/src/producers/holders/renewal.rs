@@ -40,10 +40,12 @@ impl Holders {
     }
 
     /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
+    /// `begins`: its request may be the first one of its transaction.
     pub fn batch(
         &self,
         producer: Identity,
         sequence: i32,
+        begins: bool,
         (topic, partition): (&Arc<str>, i32),
         term: i64,
     ) -> Option<(Identity, i32)> {
@@ -53,8 +55,10 @@ impl Holders {
         if known != term {
             return None;
         }
+        // With KIP-890 each transaction begins at 0. Its first batch is refused for the renewal, so the second one may come here first.
+        let first = if begins && holder.ended_in.is_none() { 0 } else { sequence };
         let before = holder.begun.len();
-        let begun = *holder.begun.entry((topic.clone(), partition)).or_insert(sequence);
+        let begun = *holder.begun.entry((topic.clone(), partition)).or_insert(first);
         let more = holder.begun.len() - before;
         table.bytes += PARTITION * more;
         if more > 0 {

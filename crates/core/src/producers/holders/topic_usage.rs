@@ -286,7 +286,7 @@ mod tests {
     fn a_migration_ends_the_renewal_of_its_producers_and_fences_their_predecessors() {
         let holders = using(&[&["a"], &["b"]]);
         holders.renewed(of(0), 7, Some(of(70)));
-        holders.batch(of(0), 9, (&Arc::from("a"), 0), 7);
+        holders.batch(of(0), 9, false, (&Arc::from("a"), 0), 7);
         holders.hold_topics(names(&["a"]), S);
 
         holders.move_users(&names(&["a"]), 8);

@@ -7,7 +7,7 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    batch::{BatchHeader, patch_producer},
+    batch::{BatchEvent, BatchHeader, Batches, patch_producer},
     tables::{
         add_offsets_to_txn_request, add_partitions_to_txn_request, end_txn_request, init_producer_id_request,
         txn_offset_commit_request,
@@ -68,21 +68,42 @@ impl Scanner<'_> {
     }
 }
 
+/// Patches all batches of a partition.
+pub(super) fn patch_batches(
+    bytes: &mut [u8],
+    version: i16,
+    place: Option<(&TopicRef, i32)>,
+    cx: &Context<'_>,
+) {
+    let mut batches = Batches::new(bytes.len());
+    // What follows a batch that is no batch is left as it is: the broker will refuse it.
+    while let Ok(Some(next)) = batches.next(&bytes[batches.position()..]) {
+        match next {
+            BatchEvent::Header { at, header: Some(header), .. } => {
+                patch_batch(&mut bytes[at..], &header, version, place, cx);
+            }
+            BatchEvent::End => return,
+            _ => {}
+        }
+    }
+}
+
 /// Puts the producer that the active cluster knows into a batch, of which at least the header is there.
-/// `place`: its topic and partition.
+/// `version`: that of its Produce; `place`: its topic and partition.
 pub(crate) fn patch_batch(
     bytes: &mut [u8],
     header: &BatchHeader,
+    version: i16,
     place: Option<(&TopicRef, i32)>,
     cx: &Context<'_>,
 ) {
     let client = Identity { id: header.producer_id, epoch: header.producer_epoch };
     let (ids, sequence) = (&cx.active.producer_ids, header.base_sequence);
-    let holders = &cx.chain.commits.holders;
+    let (holders, begins) = (&cx.chain.commits.holders, transactions::begins(ApiKey::PRODUCE, version));
     let renewed = place
         .and_then(|(topic, index)| Some((topic.name.as_ref()?, index)))
         .filter(|_| header.is_transactional() && cx.is_foreign(client.id))
-        .and_then(|place| holders.batch(client, sequence, place, ids.term()));
+        .and_then(|place| holders.batch(client, sequence, begins, place, ids.term()));
     let migrated = cx.virtual_cluster.migrated().filter(|_| !header.is_transactional());
     let placement = migrated.and_then(|all| all.get(place?.0.name.as_deref()?));
     let id = || placement.map_or_else(|| ids.upstream(client.id), |of| ids.after_moves(client.id, of.moves));

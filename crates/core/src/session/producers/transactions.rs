@@ -1,7 +1,7 @@
 //! Transactions over a switch: a producer without an open one is given an id of the active cluster, and notices nothing.
 //!
 //! Requests of transactions that began on another cluster never reach the active one. An abort succeeds: that cluster has nothing to
-//! abort, and the other one aborts at the transaction's time-out, or when the transactional id comes back to it. A resent commit that is
+//! abort, and on the other one it ends by the copier, by its time-out, or when the transactional id comes back. A resent commit that is
 //! known to have succeeded gets its answer again. Everything else is refused, so that nothing of the transaction is committed.
 
 use crate::{
@@ -167,7 +167,9 @@ impl Session {
             .filter(|_| !foreign && cx.is_foreign(producer.id))
         {
             // A streamed batch is translated later, and peers must have its first sequence number before.
-            holders.batch(producer, batch.sequence, (topic, partition.index), cx.active.producer_ids.term());
+            let term = cx.active.producer_ids.term();
+            let begins = transactions::begins(ApiKey::PRODUCE, version);
+            holders.batch(producer, batch.sequence, begins, (topic, partition.index), term);
         }
         let refused = self.next(id, producer, foreign, (ApiKey::PRODUCE, version), now, out).err();
         out.awaits = out.awaits.max(holders.last_update(producer.id));

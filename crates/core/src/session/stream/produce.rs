@@ -383,7 +383,7 @@ impl Body {
                 if let Some(id) = self.opening.take() {
                     openings::patch_batch(input, id);
                 } else if let Some(header) = header {
-                    request::patch_batch(input, &header, place, cx);
+                    request::patch_batch(input, &header, self.version, place, cx);
                 }
                 Some(len)
             }
