@@ -10,10 +10,10 @@ use pointsman_core::{
     },
     observe::status::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
-        CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
-        OpenBreakerStatus, PrincipalStatus, RouteStatus, ShadowedTopic, ShadowedTopics, SlotStatus,
-        SpanUsage, StandbyDifferences, Status, Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus,
-        TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
+        CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, Interrupted,
+        InterruptedTransaction, OneLogStatus, OpenBreakerStatus, PrincipalStatus, RouteStatus, ShadowedTopic,
+        ShadowedTopics, SlotStatus, SpanUsage, StandbyDifferences, Status, Stranded, StrandedTopic,
+        SwitchPointStatus, SwitchStatus, TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
     },
     snapshot::{OneLog, Term},
 };
@@ -172,6 +172,16 @@ fn switch(stranded: Stranded) -> SwitchStatus {
         stranded: Some(stranded),
         drain: Some(DrainStatus { took_ms: 2000.0, ended: Ended::Deadline }),
         transactions: Some(WaitStatus { took_ms: 10_000.0, aborted: 1 }),
+        interrupted: Interrupted::new(
+            "primary",
+            vec![InterruptedTransaction {
+                until_ms: 1_800_000_900_000,
+                transactional_id: "billing-0".into(),
+                producer_id: 17,
+                producer_epoch: 3,
+                in_doubt: false,
+            }],
+        ),
     }
 }
 

@@ -66,8 +66,13 @@ impl Client {
         self.produce(to, batch(words, Stamp::NONE), None)
     }
 
-    pub(super) fn produce(
+    pub(super) fn produce(&self, to: Partition<'_>, batch: Bytes, transaction: Option<&str>) -> i64 {
+        self.produce_in(PRODUCE, to, batch, transaction)
+    }
+
+    fn produce_in(
         &self,
+        api: Api,
         (topic, index): Partition<'_>,
         batch: Bytes,
         transaction: Option<&str>,
@@ -76,7 +81,7 @@ impl Client {
             .with("PartitionData", vec![Struct::new().with("Index", index).with("Records", batch)]);
         let request =
             patient().with("Acks", -1).with("TransactionalId", transaction).with("TopicData", vec![topic]);
-        first(&self.call(PRODUCE, &request), ["Responses", "PartitionResponses"]).int("BaseOffset")
+        first(&self.call(api, &request), ["Responses", "PartitionResponses"]).int("BaseOffset")
     }
 
     /// Sends one batch once, and returns its error code.
@@ -341,6 +346,13 @@ impl Client {
         restamp(&mut batch, 0, TRANSACTIONAL);
         self.produce(to, batch.into(), Some(Transaction::ID));
         Transaction { client: self, producer }
+    }
+
+    /// The same in version 2 of the protocol, under a transactional id of its own.
+    pub(super) fn begin_with_batch(&self, id: &str, to: Partition<'_>, words: &str) {
+        let mut batch = batch(words, self.producer(Some(id))).to_vec();
+        restamp(&mut batch, 0, TRANSACTIONAL);
+        self.produce_in((PRODUCE.0, 12), to, batch.into(), Some(id));
     }
 
     fn call(&self, api: Api, request: &Struct) -> Struct {

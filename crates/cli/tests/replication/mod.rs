@@ -12,6 +12,7 @@ mod former_chains;
 mod groups;
 mod identity;
 mod idle_ends;
+mod interrupted;
 mod late;
 mod migrated_tables;
 mod mirrored_migrations;

@@ -11,7 +11,7 @@ use std::{cell::Cell, time::Duration};
 const HOUR_MS: i64 = 3_600_000;
 
 /// Both kinds of replication, with these orders on both clusters.
-fn both_kinds(words: &str) -> impl Iterator<Item = World> {
+pub(super) fn both_kinds(words: &str) -> impl Iterator<Item = World> {
     [World::new, synchronous].into_iter().map(move |world| {
         let world = world(2).start();
         world.write_copied(ORDERS, words);

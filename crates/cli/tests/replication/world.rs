@@ -17,7 +17,7 @@ pub(super) const TERTIARY: usize = 2;
 pub(super) const QUATERNARY: usize = 3;
 const NAMES: [&str; 4] = ["primary", "secondary", "tertiary", "quaternary"];
 const LOG: &str = "info,pointsman_control::reconcile::one_log::preparation=debug,pointsman_control::replication::commits=debug,\
-    pointsman_control::replication::lag=debug,pointsman_control::watch::offsets::final_ends=debug";
+    pointsman_control::replication::aborts=debug,pointsman_control::replication::lag=debug,pointsman_control::watch::offsets::final_ends=debug";
 
 pub(super) const ORDERS: Partition<'_> = ("orders", 0);
 pub(super) const TABLE: Partition<'_> = ("table", 0);

@@ -101,12 +101,13 @@ export function report(owner, entry, line, actions) {
     Partitions: line?.partitions && number(line.partitions),
     "Stranded records": entry.stranded && number(entry.stranded.records),
   };
-  const { drain, transactions } = entry;
+  const { drain, transactions, interrupted } = entry;
   const why = facts({
     Why: html`${cause(entry)} ${entry.reason}`,
     "Ordered by": entry.caller,
     Drain: drain && `${duration(drain.took_ms)}, ${words(drain.ended)}`,
     Transactions: transactions && `waited ${duration(transactions.took_ms)}, aborted ${transactions.aborted}`,
+    "Interrupted transactions": interrupted && `${number(interrupted.total)} on ${interrupted.cluster}`,
   });
   const stranded = table(entry.stranded?.topics ?? [], [
     ["Topic", (row) => name(row.topic)],

@@ -156,7 +156,8 @@ impl Reconciler {
                 self.save();
             }
             Action::Report(switch) => {
-                self.chains[at].record_switch(&switch, &self.clusters, now);
+                let interrupted = self.chains[at].interrupted(&self.chains, now);
+                self.chains[at].record_switch(&switch, interrupted, &self.clusters, now);
                 self.save_step(at);
             }
         }

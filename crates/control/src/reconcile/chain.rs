@@ -16,7 +16,7 @@ use pointsman_core::{
     failover::{Drained, Ended, Machine, Reason, Switch},
     groups::members::Members,
     limits::{INHERITED_MEMBERS, SWITCH_HISTORY},
-    observe::status::{DrainStatus, Stranded, SwitchStatus, WaitStatus},
+    observe::status::{DrainStatus, Interrupted, Stranded, SwitchStatus, WaitStatus},
     snapshot::passthrough::View,
 };
 use std::{
@@ -204,7 +204,13 @@ impl Chain {
     }
 
     /// Logs a switch and adds it to the history.
-    pub(crate) fn record_switch(&mut self, switch: &Switch, clusters: &[ClusterMonitor], now: Now) {
+    pub(crate) fn record_switch(
+        &mut self,
+        switch: &Switch,
+        interrupted: Option<Interrupted>,
+        clusters: &[ClusterMonitor],
+        now: Now,
+    ) {
         let decided = switch.trouble.map(|at| now.saturating_sub(at).as_secs_f64() * 1e3);
         let left = switch.from.as_ref().filter(|from| switch.to.as_ref() != Some(from));
         // During a drain consumers still read the cluster: its stranded records are counted at the end.
@@ -240,6 +246,7 @@ impl Chain {
             stranded: unread.as_ref().filter(|(_, is_read_on)| !is_read_on).map(|(unread, _)| unread.clone()),
             drain: None,
             transactions: self.waited.take(),
+            interrupted,
         };
         self.record(entry, switch.reason);
         if let Some((unread, true)) = unread.filter(|(unread, _)| unread.records > 0) {
@@ -268,6 +275,7 @@ impl Chain {
             to = or_none(&entry.to),
             decided_in_ms = entry.decided_in_ms,
             caller = entry.caller,
+            interrupted_transactions = entry.interrupted.as_ref().map(|list| list.total),
             "switch: {}",
             entry.reason
         );
@@ -279,6 +287,7 @@ impl Chain {
         self.log_stranded(entry.stranded.as_ref());
         self.switches.push_front(entry);
         self.switches.truncate(SWITCH_HISTORY);
+        Interrupted::trim(self.switches.iter_mut());
         self.switches_total += 1;
         *self.switches_by_cause.entry(cause).or_default() += 1;
     }

@@ -146,6 +146,7 @@ impl Reconciler {
             stranded: None,
             drain: None,
             transactions: None,
+            interrupted: None,
         };
         self.chains[at].record(entry, switch.reason);
         self.save();

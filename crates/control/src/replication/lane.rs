@@ -14,6 +14,7 @@ use pointsman_core::{
         copy::{Cursor, Fetched, Packed, Packing},
         standby::Policy,
     },
+    rules::transactions::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -33,7 +34,6 @@ const IDLE_CHECK: Duration = Duration::from_secs(10);
 const PACKED_INLINE: usize = 128 << 10;
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
 pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, UNKNOWN_PRODUCER_ID];
-const UNKNOWN_PRODUCER_ID: i16 = 59;
 
 /// The lanes of a copier, by the cluster that they read, the node ids of their brokers, and their kind.
 pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], Kind), Entrance>, Arc<Staging>);

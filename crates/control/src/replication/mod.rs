@@ -5,6 +5,7 @@
 //! | `survey.rs` | runs the state machine of each partition, and carries out its steps. `topics.rs` prepares its topic |
 //! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `late.rs` | delivers the records that only the standby has |
+//! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `commits.rs` | copies committed offsets |
 //! | `cuts.rs` | finds logs that an unclean election has cut before their open span |
 //! | `deletions.rs` | repeats the deletions of clients |
@@ -17,6 +18,7 @@
 //!
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
 
+mod aborts;
 mod brokers;
 mod commits;
 mod cuts;
@@ -30,6 +32,7 @@ mod link;
 mod listing;
 mod partition;
 mod refusals;
+mod requests;
 mod share;
 pub(crate) mod standby;
 mod supervisor;
@@ -80,6 +83,7 @@ impl Copier {
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);
+        aborts::start(&link);
         Self(link, staging)
     }
 

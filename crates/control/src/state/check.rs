@@ -51,7 +51,7 @@ impl State {
         for chain in state.chains.values_mut() {
             chain.groups = Arc::default();
             chain.stale_members = Arc::default();
-            chain.switches.iter_mut().for_each(|switch| switch.stranded = None);
+            chain.switches.iter_mut().for_each(|switch| (switch.stranded, switch.interrupted) = (None, None));
         }
         state
     }

@@ -68,3 +68,5 @@ pub const SYNC_STAGED_BYTES: usize = 64 << 20;
 pub const SYNC_STAGING: Duration = Duration::from_secs(1);
 /// Different hashes of topics with transactions. All of them take 4 KB in the report of an instance.
 pub const SYNC_TOPIC_HASHES: u32 = 1_024;
+/// Bytes of interrupted transactions in the history of a chain: 400 with ids of 40 bytes. Further ones are not aborted before their time-out.
+pub const INTERRUPTED_BYTES: usize = 64 << 10;

@@ -5,11 +5,13 @@
 mod compacted;
 mod counts;
 mod fleet;
+mod interrupted;
 mod mirror;
 
-pub use crate::log::SpanUsage;
+pub use crate::{log::SpanUsage, producers::holders::InterruptedTransaction};
 pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting};
+pub use interrupted::Interrupted;
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
 use super::{
@@ -461,6 +463,9 @@ pub struct SwitchStatus {
     /// How long it waited for open transactions, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<WaitStatus>,
+    /// With replication: the transactions that it has left open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interrupted: Option<Interrupted>,
 }
 
 /// A planned switch that let open transactions end first.

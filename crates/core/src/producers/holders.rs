@@ -9,10 +9,12 @@
 //! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`topic_usage.rs`).
 
 mod chain_choice;
+mod interrupted;
 mod renewal;
 mod sharing;
 mod topic_usage;
 
+pub use interrupted::InterruptedTransaction;
 pub use renewal::Renewed;
 pub use topic_usage::Companions;
 pub(crate) use topic_usage::Wait;

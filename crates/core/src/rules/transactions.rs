@@ -11,7 +11,7 @@ use pointsman_wire::ApiKey;
 const TRANSACTION_ABORTABLE: i16 = 120;
 /// The producer id is not known: clients abort and ask for a new one (KIP-360). Not the answer to a batch: librdkafka takes it
 /// for data loss there.
-pub(crate) const UNKNOWN_PRODUCER_ID: i16 = 59;
+pub const UNKNOWN_PRODUCER_ID: i16 = 59;
 /// Another producer has the transactional id. The application makes its producer anew, and does not know the end of its commit.
 pub(crate) const PRODUCER_FENCED: i16 = 90;
 /// The replacement for error 90, for clients that do not know it.
@@ -24,14 +24,14 @@ const ASK_AGAIN: [i16; 4] = [
     CONCURRENT,
 ];
 /// CONCURRENT_TRANSACTIONS: an earlier transaction is ending.
-const CONCURRENT: i16 = 51;
+pub const CONCURRENT: i16 = 51;
 /// To a batch: it belongs to no transaction. What brokers say to clients that do not know 120.
 const INVALID_TXN_STATE: i16 = 48;
 /// To the offsets of a transaction: clients abort (KIP-447).
 const UNKNOWN_MEMBER_ID: i16 = 25;
 
 /// To a producer that asks for an id with a transactional id: it may not. No client tries again.
-pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
+pub const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 
 /// Since this version of Produce the first batch of a transaction adds its partition to it (KIP-890).
 const PRODUCE_BEGINS: i16 = 12;

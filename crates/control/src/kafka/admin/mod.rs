@@ -7,7 +7,7 @@ mod membership;
 pub(crate) mod offsets;
 pub(crate) mod records;
 pub(crate) mod topics;
-mod transactions;
+pub(crate) mod transactions;
 
 use super::{
     Log,

@@ -2,8 +2,10 @@
 
 use super::{Admin, TOPICS, strings};
 use crate::kafka::{CallError, Log};
-use pointsman_core::support::error::{
-    COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
+use pointsman_core::{
+    observe::status::InterruptedTransaction,
+    rules::transactions::{CONCURRENT, TRANSACTIONAL_ID_AUTHORIZATION_FAILED as DENIED},
+    support::error::{COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR},
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
@@ -11,6 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// The states of a transaction that is open, or whose markers are being written.
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
+const ID_NOT_FOUND: i16 = 105;
 
 /// The producers that have written to a partition in a transaction, as far as its leader remembers.
 pub(crate) struct Writers {
@@ -19,7 +22,57 @@ pub(crate) struct Writers {
     pub(crate) first_open: Option<i64>,
 }
 
+/// What has come of an abort.
+pub(crate) enum Abort {
+    /// The coordinator has begun it, or has been busy.
+    Asked,
+    /// The transaction has ended, or the broker cannot say whose it is (before Kafka 3.0).
+    NotFound,
+    /// The user lacks `Write` on that id.
+    Denied,
+}
+
 impl Admin<'_> {
+    /// Its node id; `None`: the user has no right on this transactional id.
+    pub(crate) async fn transaction_coordinator(&mut self, id: &str) -> Result<Option<i32>, CallError> {
+        match self.coordinator_of(1, id).await {
+            Err(CallError::Code { code: DENIED, .. }) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// Aborts a transaction if it is still open, and fences its producer as a time-out does.
+    pub(crate) async fn abort(&mut self, open: &InterruptedTransaction) -> Result<Abort, CallError> {
+        match self.fence(open).await {
+            Err(CallError::Code { code: CONCURRENT, .. }) => Ok(Abort::Asked),
+            Err(CallError::Code { code: ID_NOT_FOUND, .. }) => Ok(Abort::NotFound),
+            Err(CallError::Code { code: DENIED, .. }) => Ok(Abort::Denied),
+            outcome => outcome,
+        }
+    }
+
+    async fn fence(&mut self, open: &InterruptedTransaction) -> Result<Abort, CallError> {
+        if !self.lists_transactions() {
+            return Ok(Abort::NotFound);
+        }
+        let request = Struct::new().with("TransactionalIds", strings(&[&open.transactional_id]));
+        let described = self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        // A cluster that has lost its data gives the same ids again, but later.
+        let same = described.structs("TransactionStates").find(|found| {
+            found.str("TransactionState") == "Ongoing"
+                && (found.int("ProducerId"), found.i16("ProducerEpoch"))
+                    == (open.producer_id, open.producer_epoch)
+                && found.int("TransactionStartTimeMs") < open.until_ms.cast_signed()
+        });
+        let Some(timeout) = same.map(|found| found.i32("TransactionTimeoutMs")) else {
+            return Ok(Abort::NotFound);
+        };
+        let request = Struct::new()
+            .with("TransactionalId", &*open.transactional_id)
+            .with("TransactionTimeoutMs", timeout);
+        self.call(ApiKey::INIT_PRODUCER_ID, 0..=2, request).await.map(|_| Abort::Asked)
+    }
+
     /// Whether coordinators can be asked for their transactions (Kafka 3.0).
     pub(crate) fn lists_transactions(&self) -> bool {
         self.offers(ApiKey::LIST_TRANSACTIONS, 0..=0) && self.offers(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0)

@@ -1,7 +1,13 @@
-//! The wait for open transactions before a planned switch. Meanwhile no new transaction begins.
+//! Open transactions at a switch. A planned one waits for them, and meanwhile no new transaction begins.
 
 use super::super::{chain::Chain, reconciler::Reconciler};
-use pointsman_core::{Now, failover::Input, observe::status::WaitStatus, producers::holders::Holders};
+use crate::clock::Clock;
+use pointsman_core::{
+    Now,
+    failover::Input,
+    observe::status::{Interrupted, WaitStatus},
+    producers::{holders::Holders, producer_ids::ProducerIds},
+};
 
 impl Chain {
     /// The table of transactional producers, which the home chain keeps for all chains, and this chain's number in it.
@@ -15,6 +21,16 @@ impl Chain {
     pub(crate) fn open_transactions(&self, all: &[Self], now: Now) -> usize {
         let (holders, number) = self.holders(all);
         holders.open(number, now)
+    }
+
+    /// What a switch has left open, before it enters the history. Transactions go on if the same cluster serves again.
+    pub(in super::super) fn interrupted(&self, all: &[Self], now: Now) -> Option<Interrupted> {
+        let active = self.machine.active().filter(|_| self.wants_copies())?;
+        let left =
+            self.switches.iter().find_map(|switch| switch.to.as_deref()).filter(|left| **left != **active)?;
+        let (holders, number) = self.holders(all);
+        let ids = ProducerIds::new(self.id.virtual_cluster(), self.machine.term().checked_sub(1)?);
+        Interrupted::new(left, holders.interrupted(ids.on_chain(number), now, Clock::unix_ms()))
     }
 }
 

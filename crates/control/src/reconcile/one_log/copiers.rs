@@ -315,6 +315,7 @@ impl Reconciler {
             has_stored_ledgers: self.fleet.is_some() || self.is_stored(logs.copiers.ledgers_changed),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
             left_ms: chain.clusters.iter().filter_map(left).collect(),
+            interrupted: chain.switches.iter().filter_map(|switch| switch.interrupted.clone()).collect(),
             wants: Arc::new(move |topic| {
                 !is_cluster_local(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
             }),

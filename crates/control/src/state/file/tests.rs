@@ -53,6 +53,7 @@ fn state() -> State {
         stranded: None,
         drain: Some(DrainStatus { took_ms: 12.0, ended: Ended::Complete }),
         transactions: None,
+        interrupted: None,
     };
     let saved = Saved {
         active: Some("b".into()),

@@ -100,7 +100,8 @@ pub enum Halt {
     Cut,
     /// With the standby's last stable offset.
     #[error(
-        "a transaction is still open at the standby's offset {0}: if it does not time out, abort it with kafka-transactions.sh"
+        "a transaction is still open at the standby's offset {0}: give Pointsman's user Write on its transactional id, wait for its \
+         time-out, or abort it with kafka-transactions.sh"
     )]
     OpenTransaction(i64),
     /// The active cluster has lost the marker of a copied transaction, or has not recovered it yet.

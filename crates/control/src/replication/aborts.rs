@@ -1,0 +1,83 @@
+//! Aborts the transactions that switches have left open on a standby, which cannot rejoin before they end
+//! (`docs/decisions/0051-interrupted-transactions.md`).
+
+use super::{
+    brokers::Brokers,
+    link::{Fault, Link, View},
+};
+use crate::{clock::Clock, kafka::admin::transactions::Abort};
+use pointsman_core::{Now, observe::status::InterruptedTransaction};
+use std::{sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// For a missing right, and for a transaction that has probably timed out.
+const LONG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Each switch replaces the copiers, so no transaction is added later.
+pub(super) fn start(link: &Arc<Link>) {
+    let lists = link.view().interrupted;
+    let own = lists.iter().filter(|list| list.cluster == link.target.cluster.name);
+    let due =
+        Vec::from_iter(own.flat_map(|list| list.transactions.iter()).map(|open| (open.clone(), Now::ZERO)));
+    if !due.is_empty() {
+        link.around.tasks.spawn(Box::pin(run(link.clone(), due)));
+    }
+}
+
+/// `due`: each transaction with the time of its next attempt.
+async fn run(link: Arc<Link>, mut due: Vec<(InterruptedTransaction, Now)>) {
+    let (mut views, mut standby) = (link.around.view.clone(), Brokers::new(&link.target));
+    let is_able = |view: &View| view.share.leads && view.up.contains(&link.target.id);
+    while !due.is_empty() && views.wait_for(is_able).await.is_ok() {
+        let now = link.now();
+        for (open, _) in Vec::from_iter(due.extract_if(.., |(_, at)| *at <= now)) {
+            let outcome = abort(&link, &mut standby, &open).await;
+            let pause = pause_after(outcome, &link.target.cluster.name, &open);
+            due.extend(pause.map(|pause| (open, link.now() + pause)));
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Logs the outcome of an attempt. `None`: no other follows.
+fn pause_after(
+    outcome: Result<Abort, Fault>,
+    cluster: &str,
+    open: &InterruptedTransaction,
+) -> Option<Duration> {
+    let (transactional_id, is_old) = (&*open.transactional_id, open.until_ms <= Clock::unix_ms());
+    match outcome {
+        Ok(Abort::Asked) => {
+            tracing::info!(cluster, ?transactional_id, "an interrupted transaction is being aborted");
+            Some(INTERVAL)
+        }
+        Ok(Abort::NotFound) => {
+            tracing::debug!(cluster, ?transactional_id, "an interrupted transaction is not found open");
+            None
+        }
+        Ok(Abort::Denied) if is_old => None,
+        Ok(Abort::Denied) => {
+            tracing::warn!(
+                cluster,
+                ?transactional_id,
+                "the standby may wait for the time-out of a transaction: give Pointsman's user Write on this transactional id"
+            );
+            Some(LONG_INTERVAL)
+        }
+        Err(Fault::Transient(why) | Fault::Lasting(why)) => {
+            tracing::debug!(cluster, ?transactional_id, "a transaction is aborted later: {why}");
+            Some(if is_old { LONG_INTERVAL } else { INTERVAL })
+        }
+    }
+}
+
+async fn abort(link: &Link, standby: &mut Brokers, open: &InterruptedTransaction) -> Result<Abort, Fault> {
+    let (side, mut any) = standby.controller().await?;
+    let Some(node) = side.ask(any.transaction_coordinator(&open.transactional_id)).await? else {
+        return Ok(Abort::Denied);
+    };
+    let (side, mut coordinator) = standby.admin(node).await?;
+    let _writing = link.begin_write().await;
+    side.ask(coordinator.abort(open)).await
+}

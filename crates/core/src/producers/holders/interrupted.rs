@@ -1,0 +1,76 @@
+//! The transactions that are open in a term that has ended.
+
+use super::{Holders, Identity, Renewal};
+use crate::{Now, producers::producer_ids::ProducerIds};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// A transaction as its cluster knows it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct InterruptedTransaction {
+    /// When it times out, as Unix time in milliseconds. An unknown time-out counts as 60 s.
+    pub until_ms: u64,
+    /// Its `transactional.id`.
+    pub transactional_id: Arc<str>,
+    /// The producer id of its records.
+    pub producer_id: i64,
+    /// Their producer epoch.
+    pub producer_epoch: i16,
+    /// Whether its commit was in flight, and may have succeeded.
+    pub in_doubt: bool,
+}
+
+impl Holders {
+    /// `ids`: those of that term. `now_ms`: the present in Unix time.
+    pub fn interrupted(&self, ids: ProducerIds, now: Now, now_ms: u64) -> Vec<InterruptedTransaction> {
+        let table = self.table();
+        let open = table.producers.iter().filter_map(|(id, holder)| {
+            let left = holder.open.filter(|open| open.term == ids.term())?.until.checked_sub(now)?;
+            let there = match holder.renewal {
+                Renewal::Done(term, there) if term == ids.term() => there,
+                _ => Identity { id: ids.upstream(*id), epoch: holder.epoch },
+            };
+            Some(InterruptedTransaction {
+                until_ms: now_ms.saturating_add(left.as_millis().try_into().ok()?),
+                transactional_id: holder.name.clone(),
+                producer_id: there.id,
+                producer_epoch: there.epoch,
+                in_doubt: holder.is_committing,
+            })
+        });
+        open.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn only_open_transactions_of_the_term_are_listed_with_the_ids_of_its_cluster() {
+        let (holders, ids) = (Holders::default(), ProducerIds::new("main", 1).on_chain(0));
+        let [born, renewed, ended, earlier, elsewhere] =
+            [ids.given(7).unwrap(), 1, 2, 3, 4].map(|id| Identity { id, epoch: 2 });
+        let other_chain = ids.on_chain(1).term();
+        for (producer, term) in [(born, 1), (renewed, 1), (ended, 1), (earlier, 0), (elsewhere, other_chain)]
+        {
+            holders.holds(&producer.id.to_string(), producer, Duration::from_secs(9), Now::ZERO);
+            holders.opened(producer, term, Now::ZERO);
+        }
+        holders.renewed(renewed, 1, Some(Identity { id: 70, epoch: 5 }));
+        holders.committing(born);
+        holders.ended(ended);
+
+        let all = holders.interrupted(ids, Now::from_secs(4), 100).into_iter();
+
+        let mut found = Vec::from_iter(
+            all.map(|open| (open.producer_id, open.producer_epoch, open.in_doubt, open.until_ms)),
+        );
+        found.sort_unstable();
+        assert_eq!(found, [(7, 2, true, 5_100), (70, 5, false, 5_100)]);
+        assert_eq!(holders.interrupted(ids, Now::from_secs(10), 100), []);
+    }
+}
