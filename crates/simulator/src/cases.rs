@@ -161,6 +161,16 @@ const WORLD: &[Case] = &[
     case("records-are-deleted", world, &[change(Change::DeleteRecords(At::Pointsman)), DESTROY]),
     case("records-are-deleted-directly", world, &[change(Change::DeleteRecords(At::Active)), SWITCH]),
     case("copied-records-are-deleted", world, &[change(Change::DeleteRecords(At::Standby)), DESTROY]),
+    case(
+        "failback-right-after-a-deletion",
+        |usual| Setup { fails_back: true, ..world(usual) },
+        &[KILL, RETURN.pause(0), change(Change::DeleteRecords(At::Standby))],
+    ),
+    case(
+        "failback-right-after-a-deleted-copy",
+        |usual| Setup { fails_back: true, ..world(usual) },
+        &[KILL, RETURN.pause(0), change(Change::DeleteCopy)],
+    ),
     case("copy-is-deleted", world, &[change(Change::DeleteCopy), DESTROY]),
     case(
         "topic-is-created-again-without-ids",
@@ -205,11 +215,6 @@ const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
     case("planted-pause", plain, &[Step::of(Event::Plant(Plant::Pause))]),
-    case(
-        "failback-right-after-a-deletion",
-        |usual| Setup { fails_back: true, ..world(usual) },
-        &[KILL, RETURN.pause(0), change(Change::DeleteRecords(At::Standby))],
-    ),
     case("planted-expiry", world, &[Step::of(Event::Plant(Plant::Expiry))]),
     case("planted-holes", world, &[Step::of(Event::Plant(Plant::Holes)).pause(7_000)]),
     case(

@@ -45,8 +45,6 @@ pub(crate) enum Event {
     Outgrow {
         chain: usize,
     },
-    /// Time passes until a failback that is due has happened.
-    AwaitFailback,
     /// The topic `orders` moves to the other chain.
     Migrate,
     /// A group of `orders` is reset to the beginning.
@@ -186,12 +184,6 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
         if matches!((steps[at].event, goes_back), (Event::LoseStandby { .. }, _) | (Event::Lose { .. }, true))
         {
             steps[at - 1].pause += Duration::from_secs(4);
-        }
-    }
-    // `failback-right-after-a-deletion`
-    for at in (0..steps.len()).rev().filter(|_| setup.fails_back) {
-        if let Event::World(Change::DeleteCopy | Change::DeleteRecords(At::Standby)) = steps[at].event {
-            steps.insert(at, Step::of(Event::AwaitFailback).pause(0));
         }
     }
     // `switch-points-fail-over-and-back`

@@ -157,7 +157,6 @@ impl Play {
             Event::LoseStandby { chain } => self.lose_standby(chain, step),
             Event::Partition { chain } => self.partition(chain),
             Event::Outgrow { chain } => self.outgrow_standby(chain),
-            Event::AwaitFailback => self.await_failback(),
             Event::Return => self.bring_back(step),
             Event::Replicate => self.restart_with(|setup| setup.is_replicated = true),
             Event::Exclude => self.restart_with(|setup| setup.excludes_orders = true),

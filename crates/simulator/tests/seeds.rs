@@ -110,6 +110,8 @@ fn no_change_on_the_clusters_has_a_violation() {
         "records-are-deleted",
         "records-are-deleted-directly",
         "copied-records-are-deleted",
+        "failback-right-after-a-deletion",
+        "failback-right-after-a-deleted-copy",
         "copy-is-deleted",
         "topic-is-created-again-without-ids",
         "direct-writer",
@@ -153,7 +155,6 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 #[ignore = "needs minutes"]
 fn the_open_faults_are_still_found() {
     for (case, violation) in [
-        ("failback-right-after-a-deletion", FALSE_GREEN),
         ("old-cluster-fails-after-a-switch", REREAD),
         ("switch-points-fail-over-and-back", REREAD),
         ("switch-during-a-rebalance", REREAD),

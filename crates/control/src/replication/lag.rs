@@ -14,7 +14,7 @@ use pointsman_core::{
 };
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use tokio::time::{sleep, timeout};
@@ -24,6 +24,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const JUDGED_AFTER: Duration = Duration::from_millis(2_200);
 /// Time between two checks while a planned switch waits.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// By then another instance has checked a new first offset of its copy, also of an idle one, and has reported a loss.
+const START_CHECKED_AFTER: Duration = Duration::from_secs(15);
 /// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
 const MARKS: usize = 32;
 
@@ -79,7 +81,10 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
         // Late records may still be delivered, so the ends are read again after any wait.
         loop {
             let copied = acknowledged_ends(&link);
-            let (_, ends) = tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
+            let (_, ends) = tokio::join!(link.source.asker.present_ends(), link.target.asker.extents());
+            if has_unchecked_start(&link) {
+                link.urgent_checks.fetch_add(1, Ordering::Relaxed);
+            }
             let is_lost = |((topic, index), copied): &(Log, i64)| {
                 ends.get(topic, *index).is_some_and(|end| end < *copied)
             };
@@ -130,11 +135,29 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     Ok(())
 }
 
-/// Where the lanes take their copies to end. They notice a lost tail only at their next check.
+/// Where the lanes of all instances take their copies to end. They notice a loss only at their next check.
 fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
     let partitions = link.partitions();
-    let copying = partitions.iter().filter(|(_, partition)| partition.owner == Owner::Lane);
-    copying.filter_map(|(log, partition)| Some((log.clone(), partition.cursor?.offset))).collect()
+    let copying =
+        partitions.iter().filter(|(_, partition)| matches!(partition.owner, Owner::Lane | Owner::Peer));
+    copying
+        .filter_map(|(log, partition)| Some((log.clone(), link.end_of_copy(log, Some(partition))?)))
+        .collect()
+}
+
+fn has_unchecked_start(link: &Link) -> bool {
+    link.partitions().iter().any(|(log, partition)| !is_start_checked(link, log, partition))
+}
+
+/// Only the machine can tell whether records that the standby has deleted had expired.
+fn is_start_checked(link: &Link, log: &Log, partition: &Partition) -> bool {
+    let checked = match partition.seen_start {
+        (start, since) if partition.owner == Owner::Peer && link.now() >= since + START_CHECKED_AFTER => {
+            start
+        }
+        _ => partition.memory.checked_start,
+    };
+    !link.has_lost_start(log, &link.log(log), checked)
 }
 
 /// After the switch, a change that has not followed yet would count only if it keeps more. Returns why the standby would delete too much.
@@ -163,8 +186,9 @@ fn first_behind(link: &Link) -> Option<String> {
             (&partition, common),
             [source.start(&log.0, log.1), source.end(&log.0, log.1)],
         );
-        let is_checked = partition.owner == Owner::Lane
+        let is_copying = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
+        let is_checked = is_copying && is_start_checked(link, &log, &partition);
         if standing.is_left_out(link, &log)
             || (standing.evidence.flaw().is_none_or(Flaw::is_delay) && standing.missing == 0 && is_checked)
         {
@@ -198,6 +222,10 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
+            let first = link.target.cluster.ends.start(name, index).unwrap_or(0);
+            if first != partition.seen_start.0 {
+                partition.seen_start = (first, now);
+            }
             let mut own = before.remove(key).unwrap_or_default();
             partition.memory.lag = own.lag(&standing, now);
             // A short copy is whole from its start, and the records that it lacks may be old.

@@ -2,7 +2,7 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
-    link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, Side, free_later},
+    link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, free_later},
     synchronous::Staging,
 };
 use crate::kafka::{CallError, Log};
@@ -17,7 +17,11 @@ use pointsman_core::{
     rules::transactions::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::{sync::mpsc, task::spawn_blocking, time::sleep};
 use uuid::Uuid;
 
@@ -81,14 +85,10 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    fn holds(&self, link: &Link, key @ (topic, index): &Log, log: &log::Log) -> bool {
-        let start = |side: &Side| side.cluster.ends.start(topic, *index).unwrap_or(0);
-        let begins_later = |places: &Places| {
-            places.end(start(&link.target)) > log.rest_from(0, link.starts(key, start(&link.source))).first
-        };
+    fn holds(&self, link: &Link, key @ (topic, _): &Log, log: &log::Log) -> bool {
         link.source.leader_epoch(key) <= self.epoch
             && link.policies().get(topic).is_none_or(|policy| *policy == self.policy)
-            && (start(&link.target) <= self.start || !log.places(link.target.id).is_some_and(begins_later))
+            && !link.has_lost_start(key, log, self.start)
     }
 }
 
@@ -133,7 +133,7 @@ struct Lane {
     /// The reads of the ends that they were compared with, and when they are checked next.
     idle_compared: i64,
     idle_due: Now,
-    /// The revisions of both topologies and of the transactional topics at the last check, and when the next one is due in any case.
+    /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
     checked: (([u64; 2], u64), Now),
 }
 
@@ -348,7 +348,8 @@ impl Lane {
     fn check(&mut self) {
         let (link, holder) = (&self.link, &self.source.side);
         let transactional = link.synchronous.as_ref().map_or(0, |(of, _)| of.transactional.revision());
-        let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), transactional);
+        let own = transactional + link.urgent_checks.load(Ordering::Relaxed);
+        let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
         if revisions == self.checked.0 && link.now() < self.checked.1 && holder.id == link.source.id {
             return;
         }

@@ -142,6 +142,8 @@ pub(super) struct Link {
     pub(super) started: Now,
     /// When it last found that the clusters differ, in Unix time.
     pub(super) differed_ms: AtomicU64,
+    /// When it rises, the lanes check all their partitions at once.
+    pub(super) urgent_checks: AtomicU64,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
     partitions: Mutex<BTreeMap<Log, Partition>>,
@@ -210,6 +212,7 @@ impl Link {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
             started: around.clock.now(),
             differed_ms: 0.into(),
+            urgent_checks: 0.into(),
             has_stopped: false.into(),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),
@@ -301,6 +304,14 @@ impl Link {
             true => start,
             false => self.side(id).map_or(log::OPEN, |of| of.cluster.ends.start(topic, *index).unwrap_or(0)),
         }
+    }
+
+    /// Whether the standby has deleted records since it began at `checked`, and the active cluster still has some of them.
+    pub(super) fn has_lost_start(&self, key @ (topic, index): &Log, log: &log::Log, checked: i64) -> bool {
+        let start = |side: &Side| side.cluster.ends.start(topic, *index).unwrap_or(0);
+        let first = || log.rest_from(0, self.starts(key, start(&self.source))).first;
+        let own = start(&self.target);
+        own > checked && log.places(self.target.id).is_some_and(|places| places.end(own) > first())
     }
 
     /// The ids of a topic on both clusters; `None`: one lacks it, or has another topic than the log refers to.

@@ -34,6 +34,8 @@ pub(super) struct Partition {
     pub(super) peers_stop: Option<String>,
     /// Its log was empty at the last measurement.
     pub(super) was_empty: bool,
+    /// The standby's first offset at the last measurement, and since when it has been that.
+    pub(super) seen_start: (i64, Now),
     pub(super) uncut: Option<Uncut>,
     /// On a follower: until when the leader may not have seen that the copy needs an audit.
     pub(super) doubted_until: Now,

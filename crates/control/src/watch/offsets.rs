@@ -129,6 +129,11 @@ impl Asker {
         self.ends(Wanted::Present)
     }
 
+    /// As [`Self::present_ends`], and then polls all first offsets. A log that its leader does not serve ends at 0.
+    pub(crate) fn extents(&self) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Extents)
+    }
+
     /// As [`Self::present_ends`], but ends of `idle` topics that were polled `since` then are not read again, unless a broker may have
     /// lost records afterwards.
     pub(crate) fn ends_beside(

@@ -75,13 +75,6 @@ impl Play {
         Ok(())
     }
 
-    /// A failback follows as soon as its cluster is ready.
-    pub(super) fn await_failback(&mut self) -> Result<(), String> {
-        self.stage.await_ready()?;
-        self.stage.machine.run_for(COPIED_WITHIN);
-        self.stage.await_switch(0).map(drop)
-    }
-
     /// Pointsman meets the changes of an outage at the return, which began at this time.
     pub(super) fn meet_damage_of_outage(&mut self, since: Duration) -> Result<(), String> {
         let Some(event) = self.world.damage.take() else { return Ok(()) };

@@ -1,7 +1,10 @@
 //! The end offsets of all partitions of a cluster at one moment, for a switch that needs them exact.
 
 use super::Task;
-use crate::kafka::{Admin, CallError, Connection, Log, admin::offsets::END};
+use crate::kafka::{
+    Admin, CallError, Connection, Log,
+    admin::offsets::{END, START},
+};
 use pointsman_core::{
     Now,
     cluster::LogOffsets,
@@ -23,11 +26,16 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) enum Wanted {
     /// Those of one poll.
     Present,
+    /// See [`Asker::extents`](super::Asker::extents).
+    Extents,
     /// See [`Asker::ends_beside`](super::Asker::ends_beside).
     Beside { idle: BTreeSet<Arc<str>>, since: Now },
     /// Those that two polls agree on. `quiet_since`: since when no produce has been in flight.
     Settled { quiet_since: Option<Now> },
 }
+
+/// The logs that a broker was asked for, and the offsets that it has named, each with its index.
+type Answer = (Vec<Log>, Vec<(usize, i64)>);
 
 impl Task {
     /// Polls until two results in a row are equal: the high watermark follows the last write after a moment. If others write to the cluster, the
@@ -46,6 +54,7 @@ impl Task {
                 tracing::debug!("the ends of {} idle partitions are known", known.known().count());
                 return self.ends_beside(known, deadline).await;
             }
+            Wanted::Extents => return self.extents(deadline).await,
             Wanted::Present => {
                 let (begun, ends) = (self.clock.now(), self.all_ends(deadline).await);
                 let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
@@ -73,10 +82,30 @@ impl Task {
     }
 
     async fn ends_beside(&mut self, mut ends: LogOffsets, deadline: Instant) -> LogOffsets {
+        for answer in self.ask_leaders(END, &ends, deadline).await {
+            named(&answer).for_each(|(topic, partition, end)| ends.set(topic, partition, end));
+            self.ends.take_ends(named(&answer));
+        }
+        ends
+    }
+
+    async fn extents(&mut self, deadline: Instant) -> LogOffsets {
+        let mut ends = self.all_ends(deadline).await;
+        for answer in self.ask_leaders(START, &LogOffsets::default(), Instant::now() + ENDS_WAIT).await {
+            self.ends.take_starts(named(&answer));
+            let served = BTreeSet::from_iter(answer.1.iter().map(|(number, _)| *number));
+            let refused = answer.0.iter().enumerate().filter(|(number, _)| !served.contains(number));
+            refused.for_each(|(_, (topic, partition))| ends.set(topic, *partition, 0));
+        }
+        ends
+    }
+
+    /// Asks for the [`START`] or the [`END`] of each log that is not `known`. A broker that does not answer is left out.
+    async fn ask_leaders(&mut self, which: i64, known: &LogOffsets, deadline: Instant) -> Vec<Answer> {
         let mut polls = JoinSet::new();
         for (node, broker) in &self.brokers {
             let unknown = broker.logs.chunk_by(|a, b| a.0 == b.0).flat_map(|logs| {
-                let known = ends.in_topic(&logs[0].0);
+                let known = known.in_topic(&logs[0].0);
                 logs.iter().filter(move |log| known(log.1).is_none())
             });
             let (node, address, logs) = (*node, broker.address.clone(), Vec::from_iter(unknown.cloned()));
@@ -86,38 +115,41 @@ impl Task {
                 let attempts = async {
                     // A connection can have broken since the last poll.
                     if kept.is_some()
-                        && let Ok(found) = poll(&address, &dialer, kept, &logs).await
+                        && let Ok(found) = poll(&address, &dialer, kept, (&logs, which)).await
                     {
                         return Ok(found);
                     }
-                    poll(&address, &dialer, None, &logs).await
+                    poll(&address, &dialer, None, (&logs, which)).await
                 };
                 let poll = timeout_at(deadline, attempts).await;
                 (node, address, logs, poll)
             });
         }
+        let mut answers = Vec::new();
         while let Some(joined) = polls.join_next().await {
             let Ok((node, address, logs, Ok(Ok((connection, found))))) = joined else { continue };
             self.kept.insert(node, (address, connection));
-            let found = found.iter().map(|(number, end)| (&logs[*number].0, logs[*number].1, *end));
-            found.clone().for_each(|(topic, partition, end)| ends.set(topic, partition, end));
-            self.ends.take_ends(found);
+            answers.push((logs, found));
         }
-        ends
+        answers
     }
 }
 
-/// The ends of all these logs, each with its index.
+fn named((logs, found): &Answer) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
+    found.iter().map(|(number, offset)| (&logs[*number].0, logs[*number].1, *offset))
+}
+
+/// That offset of all these logs, each with its index.
 async fn poll(
     broker: &Address,
     dialer: &Dialer,
     kept: Option<Connection>,
-    logs: &[Log],
+    (logs, which): (&[Log], i64),
 ) -> Result<(Connection, Vec<(usize, i64)>), CallError> {
     let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
     let mut found = Vec::new();
     for (part, logs) in logs.chunks(OFFSETS_POLL).enumerate() {
-        let ends = Admin::Broker(&mut connection).poll(logs, END).await?;
+        let ends = Admin::Broker(&mut connection).poll(logs, which).await?;
         found.extend(ends.found.into_iter().map(|(number, end)| (part * OFFSETS_POLL + number, end)));
     }
     Ok((connection, found))
