@@ -180,6 +180,7 @@ fn switch(stranded: Stranded) -> SwitchStatus {
                 producer_id: 17,
                 producer_epoch: 3,
                 in_doubt: false,
+                continued: false,
             }],
         ),
     }

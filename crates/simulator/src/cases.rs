@@ -171,6 +171,12 @@ const WORLD: &[Case] = &[
         |usual| Setup { fails_back: true, ..world(usual) },
         &[KILL, RETURN.pause(0), change(Change::DeleteCopy)],
     ),
+    case("switches-amid-transactions", long_transactions, &[SWITCH, SWITCH, SWITCH, SWITCH]),
+    case(
+        "restarts-amid-replays",
+        long_transactions,
+        &[SWITCH.fault(400, RESTART), SWITCH.fault(550, RESTART), SWITCH.fault(700, RESTART)],
+    ),
     case("copy-is-deleted", world, &[change(Change::DeleteCopy), DESTROY]),
     case(
         "topic-is-created-again-without-ids",
@@ -280,6 +286,10 @@ fn plain(usual: Setup) -> Setup {
 
 fn world(usual: Setup) -> Setup {
     Setup { has_world: true, has_large_records: false, ..plain(usual) }
+}
+
+fn long_transactions(usual: Setup) -> Setup {
+    Setup { has_transactions: true, has_long_transactions: true, ..world(usual) }
 }
 
 fn mesh(usual: Setup) -> Setup {

@@ -66,6 +66,8 @@ pub(crate) struct Setup {
     pub(crate) turns_replication_on: bool,
     pub(crate) excludes_orders: bool,
     pub(crate) has_transactions: bool,
+    /// They outlast the wait of a planned switch.
+    pub(crate) has_long_transactions: bool,
     pub(crate) synchronous: Option<Synchronous>,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
@@ -232,6 +234,7 @@ impl Setup {
             is_replicated: is_replicated && !turns_replication_on,
             turns_replication_on,
             excludes_orders: false,
+            has_long_transactions: false,
             has_topic_ids: true,
             has_world: false,
             // A fleet needs peers for them.
@@ -372,10 +375,11 @@ impl Setup {
             _ => "positions: switch_point",
         };
         let hold = self.scaled(Duration::from_secs(2));
+        let wait = if self.has_long_transactions { ", transaction_wait: 200ms" } else { "" };
         let failback = if self.fails_back { "automatic" } else { "manual" };
         format!(
             "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-             listen: {host}:{first}-{last}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?} }}\n{}",
+             listen: {host}:{first}-{last}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?}{wait} }}\n{}",
             self.routes()
         )
     }

@@ -18,10 +18,10 @@ type Api = (i16, i16);
 /// A topic and an index.
 pub(crate) type Partition<'a> = (&'a str, i32);
 
-const PRODUCE: Api = (0, 8);
+pub(super) const PRODUCE: Api = (0, 8);
 const FIND_COORDINATOR: Api = (10, 2);
 const FETCH: Api = (1, 11);
-const LIST_OFFSETS: Api = (2, 5);
+pub(super) const LIST_OFFSETS: Api = (2, 5);
 const METADATA: Api = (3, 12);
 const OFFSET_COMMIT: Api = (8, 6);
 const OFFSET_FETCH: Api = (9, 5);
@@ -33,9 +33,9 @@ const CREATE_TOPICS: Api = (19, 4);
 const DELETE_TOPICS: Api = (20, 3);
 const DELETE_RECORDS: Api = (21, 1);
 const INIT_PRODUCER_ID: Api = (22, 1);
-const ADD_PARTITIONS: Api = (24, 3);
+pub(super) const ADD_PARTITIONS: Api = (24, 3);
 const ADD_OFFSETS: Api = (25, 3);
-const END_TXN: Api = (26, 3);
+pub(super) const END_TXN: Api = (26, 3);
 const TXN_OFFSET_COMMIT: Api = (28, 2);
 const DESCRIBE_CONFIGS: Api = (32, 2);
 const CREATE_PARTITIONS: Api = (37, 1);
@@ -70,7 +70,7 @@ impl Client {
         self.produce_in(PRODUCE, to, batch, transaction)
     }
 
-    fn produce_in(
+    pub(super) fn produce_in(
         &self,
         api: Api,
         (topic, index): Partition<'_>,
@@ -355,7 +355,7 @@ impl Client {
         self.produce_in((PRODUCE.0, 12), to, batch.into(), Some(id));
     }
 
-    fn call(&self, api: Api, request: &Struct) -> Struct {
+    pub(super) fn call(&self, api: Api, request: &Struct) -> Struct {
         // A cluster has no coordinator before somebody has asked for one.
         let keys = [request.str("GroupId"), request.str("TransactionalId")];
         for (kind, key) in (0..).zip(keys).filter(|(_, key)| !key.is_empty()) {
@@ -364,7 +364,7 @@ impl Client {
         until(|| self.try_call(api, request))
     }
 
-    fn try_call(&self, (key, version): Api, request: &Struct) -> Result<Struct, String> {
+    pub(super) fn try_call(&self, (key, version): Api, request: &Struct) -> Result<Struct, String> {
         let answer = self.0.borrow_mut().call(key, version, request)?;
         if has_error(&answer) { Err(format!("api {key}: {answer:?}")) } else { Ok(answer) }
     }
@@ -445,7 +445,7 @@ fn patient() -> Struct {
     Struct::new().with("TimeoutMs", 60_000)
 }
 
-fn topics((topic, index): Partition<'_>, field: &'static str, value: i64) -> Vec<Struct> {
+pub(super) fn topics((topic, index): Partition<'_>, field: &'static str, value: i64) -> Vec<Struct> {
     vec![
         named(topic).with("Partitions", vec![Struct::new().with("PartitionIndex", index).with(field, value)]),
     ]
@@ -462,7 +462,7 @@ fn resource(topic: &str, field: &'static str, value: Value) -> Struct {
     )
 }
 
-fn first(answer: &Struct, [outer, inner]: [&str; 2]) -> Struct {
+pub(super) fn first(answer: &Struct, [outer, inner]: [&str; 2]) -> Struct {
     answer
         .structs(outer)
         .flat_map(|of| of.structs(inner))

@@ -19,6 +19,7 @@ mod mirrored_migrations;
 mod placeholders;
 mod readiness;
 mod records;
+mod replayed;
 mod returns;
 mod routes;
 mod scattered;

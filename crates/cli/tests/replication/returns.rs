@@ -495,3 +495,17 @@ fn a_planned_switch_waits_for_a_tail_that_its_target_has_just_lost() {
 
     assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
 }
+
+#[test]
+fn a_planned_switch_waits_for_records_that_its_target_has_just_deleted() {
+    let mut world = World::new(2);
+    world.main = world.main.replace("hold: 1s", "hold: 1s, catch_up: 20s");
+    let world = world.start();
+    world.write_copied(ORDERS, "a b");
+    world.until_ready(SECONDARY);
+
+    world.direct[SECONDARY].delete_before(ORDERS, 1);
+    world.switch(SECONDARY);
+
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
+}

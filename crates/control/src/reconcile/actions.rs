@@ -126,6 +126,7 @@ impl Reconciler {
                 self.await_fence(at, generation, ticket);
             }
             Action::Activate { generation, cluster, epoch_base } => {
+                self.chains[at].accept_replay(&cluster);
                 self.set_switch_point(at, &cluster, generation, epoch_base);
                 self.switch_logs(at);
                 self.publish(generation);

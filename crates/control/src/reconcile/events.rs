@@ -42,6 +42,8 @@ pub(crate) enum Event {
     Passed(u64),
     /// All connections of this instance have passed the barriers in the snapshot of this generation.
     PassedBarrier(u64),
+    /// As [`Self::Fenced`], and the target has the open transactions too.
+    Replayed(ChainId, u64, Box<crate::replication::Replayed>),
     /// The cluster that the fence of this generation was meant for lacks records.
     Behind(ChainId, u64),
     /// How far consumers have read on the cluster that the switch of this generation has left.

@@ -186,6 +186,7 @@ impl Reconciler {
     /// Hands a snapshot to the data plane.
     pub(super) fn send_snapshot(&self, snapshot: Snapshot) {
         snapshot.note_copies();
+        snapshot.resume_transactions(self.around.clock.now());
         super::marks::observe(&snapshot, &self.around.metrics, self.around.clock.now());
         self.snapshots.send_replace(Arc::new(snapshot));
         self.await_barriers();

@@ -3,10 +3,14 @@
 
 use super::{
     brokers::Brokers,
-    link::{Fault, Link, View},
+    link::{Fault, Link, Side, View},
 };
 use crate::{clock::Clock, kafka::admin::transactions::Abort};
-use pointsman_core::{Now, observe::status::InterruptedTransaction};
+use pointsman_core::{
+    Now,
+    log::{Replay, ReplayStage},
+    observe::status::InterruptedTransaction,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -14,26 +18,50 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// For a missing right, and for a transaction that has probably timed out.
 const LONG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Each switch replaces the copiers, so no transaction is added later.
+/// Each switch replaces the copiers, so only a replay adds transactions later.
 pub(super) fn start(link: &Arc<Link>) {
     let lists = link.view().interrupted;
     let own = lists.iter().filter(|list| list.cluster == link.target.cluster.name);
-    let due =
-        Vec::from_iter(own.flat_map(|list| list.transactions.iter()).map(|open| (open.clone(), Now::ZERO)));
+    spawn(link, &link.target, own.flat_map(|list| list.transactions.iter().cloned()));
+    let [begun, accepted] =
+        [ReplayStage::Begun, ReplayStage::Accepted].map(|stage| link.view().topics.replay(stage));
+    begun
+        .iter()
+        .chain(&accepted.filter(|replay| replay.to == link.target.id))
+        .for_each(|replay| undo(link, replay));
+}
+
+/// Aborts what a replay has opened on one of the two clusters.
+pub(super) fn undo(link: &Arc<Link>, replay: &Replay) {
+    let opened = replay.transactions.iter().map(|open| InterruptedTransaction {
+        until_ms: open.until_ms,
+        transactional_id: open.name.clone(),
+        producer_id: open.target.producer.0,
+        producer_epoch: open.target.producer.1,
+        in_doubt: false,
+        continued: false,
+    });
+    if let Some(side) = [&link.source, &link.target].into_iter().find(|side| side.id == replay.to) {
+        spawn(link, side, opened);
+    }
+}
+
+fn spawn(link: &Arc<Link>, side: &Side, all: impl Iterator<Item = InterruptedTransaction>) {
+    let due = Vec::from_iter(all.map(|open| (open, Now::ZERO)));
     if !due.is_empty() {
-        link.around.tasks.spawn(Box::pin(run(link.clone(), due)));
+        link.around.tasks.spawn(Box::pin(run(link.clone(), side.clone(), due)));
     }
 }
 
 /// `due`: each transaction with the time of its next attempt.
-async fn run(link: Arc<Link>, mut due: Vec<(InterruptedTransaction, Now)>) {
-    let (mut views, mut standby) = (link.around.view.clone(), Brokers::new(&link.target));
-    let is_able = |view: &View| view.share.leads && view.up.contains(&link.target.id);
+async fn run(link: Arc<Link>, side: Side, mut due: Vec<(InterruptedTransaction, Now)>) {
+    let (mut views, mut brokers) = (link.around.view.clone(), Brokers::new(&side));
+    let is_able = |view: &View| view.share.leads && view.up.contains(&side.id);
     while !due.is_empty() && views.wait_for(is_able).await.is_ok() {
         let now = link.now();
         for (open, _) in Vec::from_iter(due.extract_if(.., |(_, at)| *at <= now)) {
-            let outcome = abort(&link, &mut standby, &open).await;
-            let pause = pause_after(outcome, &link.target.cluster.name, &open);
+            let outcome = abort(&link, &mut brokers, &open).await;
+            let pause = pause_after(outcome, &side.cluster.name, &open);
             due.extend(pause.map(|pause| (open, link.now() + pause)));
         }
         sleep(INTERVAL).await;
@@ -72,12 +100,11 @@ fn pause_after(
     }
 }
 
-async fn abort(link: &Link, standby: &mut Brokers, open: &InterruptedTransaction) -> Result<Abort, Fault> {
-    let (side, mut any) = standby.controller().await?;
-    let Some(node) = side.ask(any.transaction_coordinator(&open.transactional_id)).await? else {
+async fn abort(link: &Link, brokers: &mut Brokers, open: &InterruptedTransaction) -> Result<Abort, Fault> {
+    let _ids = link.transactional_ids.lock().await;
+    let Some((side, mut coordinator)) = brokers.transaction_coordinator(&open.transactional_id).await? else {
         return Ok(Abort::Denied);
     };
-    let (side, mut coordinator) = standby.admin(node).await?;
     let _writing = link.begin_write().await;
     side.ask(coordinator.abort(open)).await
 }

@@ -132,6 +132,16 @@ impl Brokers {
         self.admin(node.unwrap_or(-1)).await
     }
 
+    /// `None`: Pointsman's user has no right on this transactional id.
+    pub(super) async fn transaction_coordinator(
+        &mut self,
+        id: &str,
+    ) -> Result<Option<(&Side, Admin<'_>)>, Fault> {
+        let (side, mut any) = self.controller().await?;
+        let Some(node) = side.ask(any.transaction_coordinator(id)).await? else { return Ok(None) };
+        self.admin(node).await.map(Some)
+    }
+
     /// The leader epoch of a partition, as its leader says now. Fails if that has another topic than the topology.
     pub(super) async fn present_epoch(&mut self, log @ (topic, index): &Log) -> Result<i32, Fault> {
         let (side, mut admin) = self.admin(self.side.leader(log)?).await?;

@@ -7,7 +7,7 @@ use pointsman_core::{
     Now,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
     log::{
-        self, OPEN, Places, Rule, Stage,
+        self, OPEN, Places, ReplayedTails, Rule, Stage,
         standby::{Evidence, Flaw},
     },
     observe::replication::{CopyProgress, TopicCopy},
@@ -70,8 +70,12 @@ pub(super) async fn run(link: Arc<Link>) {
     }
 }
 
-/// See [`Copier::caught_up`](super::Copier::caught_up).
-pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+/// See [`Copier::caught_up`](super::Copier::caught_up). The standby may lack these tails.
+pub(super) async fn caught_up(
+    link: Arc<Link>,
+    patience: Duration,
+    tails: &ReplayedTails,
+) -> Result<(), String> {
     if !Rule::Handover.holds() {
         return Ok(());
     }
@@ -82,19 +86,16 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
         loop {
             let copied = acknowledged_ends(&link);
             let (_, ends) = tokio::join!(link.source.asker.present_ends(), link.target.asker.extents());
-            if has_unchecked_start(&link) {
-                link.urgent_checks.fetch_add(1, Ordering::Relaxed);
-            }
             let is_lost = |((topic, index), copied): &(Log, i64)| {
                 ends.get(topic, *index).is_some_and(|end| end < *copied)
             };
             if let Some(((topic, index), _)) = copied.into_iter().find(is_lost) {
                 why = format!("the standby has lost records of partition {index} of topic {topic}");
                 sleep(RETRY).await;
-            } else if first_behind(&link).is_none() {
+            } else if first_behind(&link, tails).is_none() {
                 return;
             }
-            while let Some(behind) = first_behind(&link) {
+            while let Some(behind) = first_behind(&link, tails) {
                 why = behind;
                 sleep(CHECK_INTERVAL).await;
             }
@@ -145,10 +146,6 @@ fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
         .collect()
 }
 
-fn has_unchecked_start(link: &Link) -> bool {
-    link.partitions().iter().any(|(log, partition)| !is_start_checked(link, log, partition))
-}
-
 /// Only the machine can tell whether records that the standby has deleted had expired.
 fn is_start_checked(link: &Link, log: &Log, partition: &Partition) -> bool {
     let checked = match partition.seen_start {
@@ -173,7 +170,7 @@ async fn copy_settings(link: &Arc<Link>) -> Option<String> {
 }
 
 /// The first partition that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.
-fn first_behind(link: &Link) -> Option<String> {
+fn first_behind(link: &Link, tails: &ReplayedTails) -> Option<String> {
     let (view, topology, mut first) = (link.view(), link.source.cluster.topology.load(), None);
     let topics = topology.topics.values().filter(|of| (view.wants)(&of.name));
     for log in topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))) {
@@ -188,10 +185,13 @@ fn first_behind(link: &Link) -> Option<String> {
         );
         let is_copying = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
-        let is_checked = is_copying && is_start_checked(link, &log, &partition);
-        if standing.is_left_out(link, &log)
-            || (standing.evidence.flaw().is_none_or(Flaw::is_delay) && standing.missing == 0 && is_checked)
-        {
+        let tail = tails.get(&log.0).and_then(|tails| tails.get(&log.1));
+        let has_all = standing.missing == 0 || tail == Some(&(standing.copied..standing.end));
+        if partition.owner == Owner::Replay || standing.is_left_out(link, &log) {
+            continue;
+        } else if !is_start_checked(link, &log, &partition) {
+            link.urgent_checks.fetch_add((partition.owner == Owner::Lane).into(), Ordering::Relaxed);
+        } else if is_copying && has_all && standing.evidence.flaw().is_none_or(Flaw::is_delay) {
             continue;
         }
         link.take_over(&log);
@@ -285,7 +285,7 @@ impl Standing {
                 offset.is_some()
                     && (common.now >= partition.taken_until || link.around.view.borrow().share.leads)
             }
-            Owner::Survey | Owner::Late | Owner::Audit => {
+            Owner::Survey | Owner::Late | Owner::Audit | Owner::Replay => {
                 partition.cursor.is_some() && partition.fault.is_none()
             }
         };

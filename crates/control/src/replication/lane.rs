@@ -371,6 +371,7 @@ impl Lane {
                 && (view.wants)(topic)
                 && link.partitions().get(log).is_some_and(|known| {
                     link.owns(&view, log, known)
+                        && !known.is_replayed
                         && !known.memory.has_lagged(of.longest_lag, link.now())
                         && (known.alarm.is_none() || link.now() < of.checked.at + RETRY_STOPPED / 2)
                 })

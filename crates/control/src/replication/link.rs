@@ -153,6 +153,8 @@ pub(super) struct Link {
     /// What the last comparison of each topic's settings has found.
     policies: Mutex<BTreeMap<Arc<str>, Policy>>,
     pub(super) refusals: Refusals,
+    /// Held to use transactional ids on the standby, so that no abort fences a replay.
+    pub(super) transactional_ids: Arc<tokio::sync::Mutex<()>>,
     /// Wakes the survey.
     pub(super) due: Notify,
     /// Wakes it after [`RETRY`].
@@ -196,6 +198,8 @@ impl Side {
             29..=31 => "give Pointsman's user that right there",
             32 => "let the topic accept the records' timestamps",
             17 | 40 | 44 => "make that cluster accept the topic and its settings",
+            50 => "raise transaction.max.timeout.ms there",
+            53 => "give Pointsman's user Write on the transactional id there",
             87 => "a record is invalid there, for example because it has no key",
             _ => return Fault::Transient(why),
         };
@@ -216,6 +220,7 @@ impl Link {
             has_stopped: false.into(),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),
+            transactional_ids: Arc::default(),
             failed: Notify::new(),
             audits: Notify::new(),
             cuts_due: Notify::new(),
@@ -477,8 +482,9 @@ impl Link {
                     RETRY_STOPPED
                 }
             };
+            let owner = if of.is_replayed { Owner::Replay } else { Owner::Survey };
             (of.owner, of.due, of.failures) =
-                (Owner::Survey, self.now() + pause, of.failures.saturating_add(outcome.is_err().into()));
+                (owner, self.now() + pause, of.failures.saturating_add(outcome.is_err().into()));
             of.fault = outcome.err();
         });
         self.synchronous.iter().for_each(|(_, marks)| marks.release(log));

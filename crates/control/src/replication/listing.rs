@@ -5,26 +5,31 @@ use super::{
     lag,
     link::{Fault, Link, RETRY},
 };
-use pointsman_core::{cluster::topology::Topic, limits::ENDS_WAIT};
+use pointsman_core::{cluster::topology::Topic, limits::ENDS_WAIT, log::ReplayedTails};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 /// [`lag::caught_up`] for all topics that exist now. Clients are waiting, so these are listed while the known ones catch up.
-pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+pub(super) async fn caught_up(
+    link: Arc<Link>,
+    patience: Duration,
+    tails: &ReplayedTails,
+) -> Result<(), String> {
     let (begun, known) = (Instant::now(), link.source.cluster.topology.load());
     let listed = async {
         timeout(patience, list(&link))
             .await
             .map_err(|_| "the active cluster does not list its topics".to_owned())
     };
-    let (listed, ()) = tokio::try_join!(Box::pin(listed), Box::pin(lag::caught_up(link.clone(), patience)))?;
+    let (listed, ()) =
+        tokio::try_join!(Box::pin(listed), Box::pin(lag::caught_up(link.clone(), patience, tails)))?;
     let wants = link.view().wants;
     let is_new = |topic: &Topic| {
         known.topics.get(&topic.name).is_none_or(|known| known.partitions.len() < topic.partitions.len())
     };
     if listed.iter().any(|topic| is_new(topic) && wants(&topic.name)) {
         link.due.notify_one();
-        Box::pin(lag::caught_up(link, patience.saturating_sub(begun.elapsed()))).await?;
+        Box::pin(lag::caught_up(link, patience.saturating_sub(begun.elapsed()), tails)).await?;
     }
     Ok(())
 }

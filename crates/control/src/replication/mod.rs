@@ -6,6 +6,7 @@
 //! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
+//! | `replay.rs` | takes open transactions along at a planned switch |
 //! | `commits.rs` | copies committed offsets |
 //! | `cuts.rs` | finds logs that an unclean election has cut before their open span |
 //! | `deletions.rs` | repeats the deletions of clients |
@@ -32,6 +33,7 @@ mod link;
 mod listing;
 mod partition;
 mod refusals;
+mod replay;
 mod requests;
 mod share;
 pub(crate) mod standby;
@@ -43,6 +45,7 @@ pub(crate) mod verify;
 
 pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Request, Side, View, Vote};
+pub(crate) use replay::{Producers, Replayed};
 pub(crate) use share::Share;
 
 use crate::{clock::Clock, kafka::Log};
@@ -184,8 +187,20 @@ impl Copier {
     pub(crate) fn caught_up(
         &self,
         patience: Duration,
-    ) -> impl Future<Output = Result<(), String>> + Send + use<> {
-        listing::caught_up(self.0.clone(), patience)
+        producers: Option<Producers>,
+    ) -> impl Future<Output = Result<Option<Replayed>, String>> + Send + use<> {
+        let link = self.0.clone();
+        async move {
+            let end = link.now() + patience;
+            let replayed = match &producers {
+                Some(producers) => Box::pin(replay::run(&link, producers, patience)).await?,
+                None => None,
+            };
+            if replayed.is_none() {
+                listing::caught_up(link.clone(), end.saturating_sub(link.now()), &Default::default()).await?;
+            }
+            Ok(replayed)
+        }
     }
 
     /// Ends the copy when its writes are answered. `elsewhere`: what other instances have in use on the standby, if that is known.

@@ -12,6 +12,8 @@ use pointsman_core::{
 #[derive(Debug, Clone, Default)]
 pub(super) struct Partition {
     pub(super) owner: Owner,
+    /// A replay gets it in the place of the survey.
+    pub(super) is_replayed: bool,
     /// When the survey takes it next, or when the fault of another instance expires.
     pub(super) due: Now,
     /// The end of the copy, as last checked or acknowledged.
@@ -63,6 +65,7 @@ pub(super) enum Owner {
     Peer,
     Late,
     Audit,
+    Replay,
 }
 
 /// A [`Step::Deliver`](pointsman_core::log::standby::Step::Deliver).

@@ -10,6 +10,8 @@ use tokio::sync::oneshot;
 pub(crate) enum Request {
     /// The reply follows when the changes are stored.
     Change(Vec<Change>, oneshot::Sender<()>),
+    /// The same, with the replay that is about to begin.
+    Replay(log::Replay, Vec<Change>, oneshot::Sender<()>),
     /// The copier repeats them until the logs have changed.
     Cuts(Vec<Cut>),
     /// Decided while this cluster was active. The reply follows when all of them are stored.

@@ -129,7 +129,7 @@ impl Asker {
         self.ends(Wanted::Present)
     }
 
-    /// As [`Self::present_ends`], and then polls all first offsets. A log that its leader does not serve ends at 0.
+    /// As [`Self::present_ends`], and then polls all first offsets. A log ends at 0 if its leader answers, but names none.
     pub(crate) fn extents(&self) -> impl Future<Output = LogOffsets> + use<> {
         self.ends(Wanted::Extents)
     }

@@ -58,6 +58,8 @@ pub struct Report {
     pub serves_all_migrations: bool,
     /// Its release reads state format 9.
     pub reads_amendments: bool,
+    /// Its release continues replayed transactions.
+    pub resumes_transactions: bool,
     /// The chains on which it has `replication: asynchronous`; `None`: its release cannot read a state with copies.
     pub copies: Option<Vec<Arc<str>>>,
     /// The scope of `replication: synchronous` on each chain that has it; `None`: its release cannot read a state with that.

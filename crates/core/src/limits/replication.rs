@@ -70,3 +70,9 @@ pub const SYNC_STAGING: Duration = Duration::from_secs(1);
 pub const SYNC_TOPIC_HASHES: u32 = 1_024;
 /// Bytes of interrupted transactions in the history of a chain: 400 with ids of 40 bytes. Further ones are not aborted before their time-out.
 pub const INTERRUPTED_BYTES: usize = 64 << 10;
+/// Bytes of a stored replay: about 5,000 pairs of a transaction and a partition. A switch with more is cancelled.
+pub const REPLAY_BYTES: usize = 256 << 10;
+/// Partitions that a replay writes at once.
+pub const REPLAY_WRITERS: usize = 8;
+/// Batches that each of them has in flight.
+pub const REPLAY_WINDOW: usize = 64;

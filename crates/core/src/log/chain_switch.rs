@@ -46,6 +46,8 @@ pub struct ChainSwitch {
     pub settled: Option<LogOffsets>,
     /// Other instances may still have copies in flight. For a standby in sync those have no fillers, because the leader copies transactions.
     pub has_overdue_copies: bool,
+    /// What an accepted replay has written behind the copies on `to`.
+    pub replayed: super::ReplayedTails,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }

@@ -35,7 +35,7 @@ pub enum Stage {
     Following,
     /// After a switch: the tail has records that the log lacks.
     Late(i64),
-    /// After a synchronous failover: no client of Pointsman is owed the tail.
+    /// After a synchronous failover, and during a replay: no client of Pointsman is owed the tail.
     Void(i64),
     /// Somebody has written to the standby, or one of the two clusters has lost records.
     Foreign(i64),

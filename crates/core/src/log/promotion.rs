@@ -1,11 +1,12 @@
 //! A switch of a replicated log: the places of the target become its spans, and the spans become places.
 
 use super::{
-    ChainSwitch, Holding, Log, Logs, OPEN, Places, Rule, Span,
+    ChainSwitch, Holding, Log, Logs, OPEN, Places, Rule, Span, Stage,
     switch::{ROOM, SCREENED},
 };
 use crate::cluster::LogOffsets;
 use crate::limits::COPY_SHORT_HISTORY;
+use std::ops::Range;
 
 impl ChainSwitch {
     /// Replaces the polled ends on `to` by those that were read after its copy had ended.
@@ -35,16 +36,11 @@ impl ChainSwitch {
             .keys()
             .filter(|_| log.is_replicated())
             .fold(log.clone(), |log, id| log.trimmed(*id, &(start(*id)..OPEN)));
-        let (mut all, is_scattered) = (log.all_places().to_vec(), log.is_replicated() && log.is_scattered());
-        all.push(Places {
-            cluster: self.from,
-            spans: log.active_spans().copied().collect(),
-            is_whole: !is_scattered,
-            diverged: None,
-            is_void: false,
-        });
-        let target =
-            all.extract_if(.., |of| of.cluster == self.to).last().unwrap_or_else(|| Places::none(self.to));
+        let is_scattered = log.is_replicated() && log.is_scattered();
+        let tail = self.replayed.get(topic).and_then(|tails| tails.get(&partition));
+        let tail =
+            tail.filter(|tail| log.places(self.to).map(Places::stage) == Some(Stage::Void(tail.start)));
+        let (target, mut all) = self.exchanged(log, is_scattered, tail);
         // Without places nobody would know of the late records.
         if !target.is_whole && !is_scattered && !log.has_diverged() && !self.is_young(log, topic, partition) {
             return None;
@@ -52,7 +48,7 @@ impl ChainSwitch {
         let holding = self.live.get(&self.to).filter(|holding| !holding.deleted.contains(topic));
         let known = holding.and_then(|of| of.ends.get(topic, partition));
         let least = target.open().map(|open| open.real).or(log.end_on(self.to).filter(|end| *end < OPEN));
-        let real = known.max(least).unwrap_or(0);
+        let real = known.max(least).max(tail.map(|tail| target.offset(tail.end))).unwrap_or(0);
         let end = target.end(real);
         let copied = target.diverged.map_or(end, |diverged| diverged.min(end));
         let (mut spans, shared) = self.history(
@@ -62,10 +58,12 @@ impl ChainSwitch {
             partition,
         );
         let mut first = self.first_after(log, (shared, end.max(shared)), topic, partition);
+        // A standby in sync has no other void tail.
+        let has_partial_replay = matches!(target.stage(), Stage::Void(_));
         // Without a place nothing was acknowledged yet.
         let is_new = log.places(self.to).is_none() && log.own_spans().count() == 1;
         let is_in_sync = self.in_sync.as_ref().is_some_and(|copy| copy.is_synchronous(topic))
-            && (is_new || (target.is_whole && target.diverged.is_none()));
+            && (is_new || (target.is_whole && (target.diverged.is_none() || has_partial_replay)));
         for late in target.within(copied..end).into_iter().filter(|_| !target.is_void) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.
             if self.tables.contains(topic) && target.foreign_tail().is_none() {
@@ -103,6 +101,28 @@ impl ChainSwitch {
             places.is_whole &= has_all || places.cluster == self.from;
         }
         Log::of(spans)?.placed(all)
+    }
+
+    /// The places of the target, and those of the standbys afterwards. A replayed tail counts on the target. On the source it is hidden,
+    /// because its transactions will be aborted there.
+    fn exchanged(
+        &self,
+        log: &Log,
+        is_scattered: bool,
+        replayed: Option<&Range<i64>>,
+    ) -> (Places, Vec<Places>) {
+        let spans = log.active_spans().copied().collect();
+        let mut source = Places { spans, is_whole: !is_scattered, ..Places::none(self.from) };
+        if let Some(tail) = replayed {
+            source = source.hiding_replayed(tail, log.open().offset(tail.end));
+        }
+        let mut all = [log.all_places(), &[source]].concat();
+        let mut target =
+            all.extract_if(.., |of| of.cluster == self.to).last().unwrap_or_else(|| Places::none(self.to));
+        if replayed.is_some() {
+            (target.diverged, target.is_void) = (None, false);
+        }
+        (target, all)
     }
 
     /// The closed spans after the switch, and the number at which they end. What the target lacks of them stays where it is.

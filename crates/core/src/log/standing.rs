@@ -86,7 +86,9 @@ impl Log {
     fn stamp(&self, cluster: ClusterId, entry: &Entry) -> Option<Stamp> {
         let first = &self.spans()[0];
         let first = self.is_replicated() || (first.cluster == cluster && first.first == first.real);
+        let replayed = self.replayed_number(cluster, entry.offset);
         let number = || match self.places(cluster) {
+            _ if let Some(number) = replayed => number,
             Some(places) => places.end(entry.offset).max(self.read_at_least(cluster, entry.offset)),
             None if self.is_replicated() => self.read_at_least(cluster, entry.offset),
             None => entry.offset,
@@ -94,7 +96,8 @@ impl Log {
         // Once a standby has lost the place of that offset, the number is only a lower bound. It must not outweigh the commit's copy.
         let is_exact = || {
             let has_offset = |span: &Span| span.cluster == cluster && span.real <= entry.offset;
-            self.places(cluster).is_none_or(|of| of.spans().iter().chain(self.spans()).any(has_offset))
+            replayed.is_some()
+                || self.places(cluster).is_none_or(|of| of.spans().iter().chain(self.spans()).any(has_offset))
         };
         let implied =
             || Stamp { generation: 0, home: is_exact(), at: Position::main(number()), began: 0, moves: None };

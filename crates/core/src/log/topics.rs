@@ -2,7 +2,7 @@
 
 mod commits;
 
-use super::{ClusterId, Deletion, Entry, Generation, Log, Logs, settings::Ledger};
+use super::{ClusterId, Deletion, Entry, Generation, Log, Logs, Replay, ReplayStage, settings::Ledger};
 use crate::{
     cluster::{
         CleanupPolicies, LogOffsets,
@@ -29,6 +29,8 @@ const LAST_DELETIONS: ClusterId = ClusterId(0x7ffe);
 const ORPHANS: ClusterId = ClusterId(0x7ffd);
 /// The same for [`Topics::handed_over`], under an empty name.
 const HANDOVER: ClusterId = ClusterId(0x7ffc);
+/// The same for [`Topics::replay`], as JSON under names that no topic can have.
+const REPLAYS: ClusterId = ClusterId(0x7fe0);
 
 /// Which topic of each cluster the spans refer to, and which topics are compacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,7 +204,7 @@ impl Topics {
     pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
         self.ids
             .iter_mut()
-            .filter(|(key, _)| **key != commits::CORRECTIONS)
+            .filter(|(key, _)| ![commits::CORRECTIONS, REPLAYS].contains(key))
             .for_each(|(_, ids)| ids.retain(|topic, _| keep(topic)));
         self.restarted.retain(|topic, _| keep(topic));
     }
@@ -285,6 +287,24 @@ impl Topics {
     /// Sets [`Topics::handed_over`].
     pub fn note_handover(&mut self, term: u32) {
         self.ids.insert(HANDOVER, [("".into(), term.to_string())].into());
+    }
+
+    /// The last replay that has reached a stage.
+    pub fn replay(&self, stage: ReplayStage) -> Option<Replay> {
+        serde_json::from_str(self.ids.get(&REPLAYS)?.get(stage.key())?).ok()
+    }
+
+    /// Whether the last switch has had a replay.
+    pub(crate) fn has_accepted_replay(&self) -> bool {
+        self.ids.get(&REPLAYS).is_some_and(|all| all.contains_key(ReplayStage::Accepted.key()))
+    }
+
+    /// Sets [`Topics::replay`].
+    pub fn set_replay(&mut self, stage: ReplayStage, replay: Option<&Replay>) {
+        match replay.and_then(|replay| serde_json::to_string(replay).ok()) {
+            Some(text) => drop(self.ids.entry(REPLAYS).or_default().insert(stage.key().into(), text)),
+            None => self.forget_id(REPLAYS, stage.key()),
+        }
     }
 
     /// Whether standbys may still have the former topic of this name.

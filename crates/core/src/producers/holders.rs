@@ -3,7 +3,7 @@
 //! A transactional producer keeps its id from one transaction to the next, but no other cluster knows that id. Before its first transaction
 //! after a switch, Pointsman gets an id from the active cluster (a *renewal*) and substitutes it from then on. The client notices nothing.
 //! Only the last holder of a transactional id gets a renewal; earlier holders are zombies. A producer whose transaction was open at the
-//! switch must abort first.
+//! switch must abort first, unless that was replayed (`resumed.rs`).
 //!
 //! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
 //! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`topic_usage.rs`).
@@ -11,18 +11,20 @@
 mod chain_choice;
 mod interrupted;
 mod renewal;
+mod resumed;
 mod sharing;
 mod topic_usage;
 
 pub use interrupted::InterruptedTransaction;
 pub use renewal::Renewed;
+pub use resumed::OpenTransaction;
 pub use topic_usage::Companions;
 pub(crate) use topic_usage::Wait;
 
 use crate::{Now, fleet::lockstep::Outlet, limits::TRANSACTIONAL_IDS, producers::producer_ids::ProducerIds};
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeSet, HashMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
@@ -52,6 +54,8 @@ struct Table {
     /// In a mesh: producers whose successors have other ids, oldest first. No coordinator would fence them.
     replaced: VecDeque<Identity>,
     bytes: usize,
+    /// For the present term of each chain.
+    aliases: BTreeMap<i64, resumed::Aliases>,
     /// The chains on which no transaction may begin.
     held: BTreeSet<usize>,
     /// Topics that are being migrated. Their producers may begin no transaction.

@@ -10,6 +10,7 @@ mod foreign;
 mod migrated;
 mod one_log;
 pub mod passthrough;
+mod resumed;
 mod side;
 pub mod topic_ids;
 pub(crate) mod topic_lists;

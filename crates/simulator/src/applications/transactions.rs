@@ -49,6 +49,7 @@ struct Client {
     addresses: Vec<String>,
     connections: BTreeMap<usize, Connection>,
     loses_answer: Arc<AtomicBool>,
+    is_slow: bool,
     rng: Rng,
 }
 
@@ -115,6 +116,7 @@ impl Applications {
             addresses: self.setup.bootstrap(),
             connections: BTreeMap::new(),
             loses_answer: self.loses_answer.clone(),
+            is_slow: self.setup.has_long_transactions,
             rng,
         }
     }
@@ -138,7 +140,9 @@ impl Client {
         self.call(ADD_PARTITIONS, &add).await?;
         for partition in 0..self.partitions {
             self.produce(producer, partition, number).await?;
-            if self.rng.chance(40) {
+            if self.is_slow {
+                sleep(self.rng.ms(300, 800)).await;
+            } else if self.rng.chance(40) {
                 sleep(self.rng.ms(0, 200)).await;
             }
         }

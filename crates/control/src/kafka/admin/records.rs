@@ -74,6 +74,20 @@ impl Admin<'_> {
 }
 
 impl crate::kafka::Connection {
+    /// Appends batches to one log, each under its transactional id if it has one. Their partition must be in those transactions.
+    pub(crate) async fn produce_each(
+        &mut self,
+        log: &Log,
+        batches: &[(Option<&str>, Bytes)],
+        wait_ms: i32,
+    ) -> Result<Vec<Results<i64>>, CallError> {
+        let requests = Vec::from_iter(batches.iter().map(|(id, batch)| {
+            (produce(&[(log.clone(), batch.clone())], wait_ms).with("TransactionalId", *id), batch.len())
+        }));
+        // Later versions belong to version 2 of the transaction protocol.
+        Ok(self.call_all(ApiKey::PRODUCE, 3..=11, &requests).await?.iter().map(produced).collect())
+    }
+
     /// As [`Admin::produce`] for several requests, which are in flight together.
     pub(crate) async fn produce_all(
         &mut self,

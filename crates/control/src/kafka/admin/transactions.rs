@@ -1,6 +1,6 @@
 //! Requests about transactions and their producers (KIP-664).
 
-use super::{Admin, TOPICS, strings};
+use super::{Admin, TOPICS, numbers, strings};
 use crate::kafka::{CallError, Log};
 use pointsman_core::{
     observe::status::InterruptedTransaction,
@@ -14,12 +14,22 @@ use std::{collections::BTreeMap, sync::Arc};
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
 const ID_NOT_FOUND: i16 = 105;
+const TOPIC_DENIED: i16 = 29;
 
 /// The producers that have written to a partition in a transaction, as far as its leader remembers.
 pub(crate) struct Writers {
     pub(crate) ids: Vec<i64>,
     /// The offset at which the first open transaction begins.
     pub(crate) first_open: Option<i64>,
+}
+
+/// An open transaction, as its coordinator describes it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Ongoing {
+    pub(crate) timeout_ms: i32,
+    started_ms: i64,
+    /// In order. Group offsets count as a partition of `__consumer_offsets`.
+    pub(crate) partitions: Vec<Log>,
 }
 
 /// What has come of an abort.
@@ -30,6 +40,14 @@ pub(crate) enum Abort {
     NotFound,
     /// The user lacks `Write` on that id.
     Denied,
+}
+
+/// An entry for each topic, with its indexes in this field.
+fn by_topic(logs: &[Log], field: &'static str) -> Vec<Struct> {
+    Vec::from_iter(logs.chunk_by(|a, b| a.0 == b.0).map(|logs| {
+        let indexes = Vec::from_iter(logs.iter().map(|(_, index)| Value::from(*index)));
+        Struct::new().with("Name", &*logs[0].0).with(field, indexes)
+    }))
 }
 
 impl Admin<'_> {
@@ -55,22 +73,96 @@ impl Admin<'_> {
         if !self.lists_transactions() {
             return Ok(Abort::NotFound);
         }
-        let request = Struct::new().with("TransactionalIds", strings(&[&open.transactional_id]));
-        let described = self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        let found =
+            self.describe_ongoing(&open.transactional_id, (open.producer_id, open.producer_epoch)).await?;
         // A cluster that has lost its data gives the same ids again, but later.
-        let same = described.structs("TransactionStates").find(|found| {
-            found.str("TransactionState") == "Ongoing"
-                && (found.int("ProducerId"), found.i16("ProducerEpoch"))
-                    == (open.producer_id, open.producer_epoch)
-                && found.int("TransactionStartTimeMs") < open.until_ms.cast_signed()
-        });
-        let Some(timeout) = same.map(|found| found.i32("TransactionTimeoutMs")) else {
+        let Some(same) = found.filter(|found| found.started_ms < open.until_ms.cast_signed()) else {
             return Ok(Abort::NotFound);
         };
+        self.init_transactional(&open.transactional_id, same.timeout_ms).await.map(|_| Abort::Asked)
+    }
+
+    /// The open transaction of this producer id and epoch.
+    pub(crate) async fn ongoing(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+    ) -> Result<Option<Ongoing>, CallError> {
+        match self.describe_ongoing(id, producer).await {
+            Err(CallError::Code { code: ID_NOT_FOUND | DENIED, .. }) => Ok(None),
+            outcome => outcome,
+        }
+    }
+
+    async fn describe_ongoing(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+    ) -> Result<Option<Ongoing>, CallError> {
+        let request = Struct::new().with("TransactionalIds", strings(&[id]));
+        let described = self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        let same = described.structs("TransactionStates").find(|found| {
+            found.str("TransactionState") == "Ongoing"
+                && (found.int("ProducerId"), found.i16("ProducerEpoch")) == producer
+        });
+        Ok(same.map(|found| {
+            let mut partitions = Vec::<Log>::new();
+            for topic in found.structs("Topics") {
+                let indexes: Vec<i32> = numbers(topic.array("Partitions"));
+                partitions.extend(indexes.into_iter().map(|index| (topic.str("Topic").into(), index)));
+            }
+            partitions.sort();
+            Ongoing {
+                timeout_ms: found.i32("TransactionTimeoutMs"),
+                started_ms: found.int("TransactionStartTimeMs"),
+                partitions,
+            }
+        }))
+    }
+
+    /// Whether [`Ongoing`] shows group offsets. A coordinator leaves out the topics that the user may not describe.
+    pub(crate) async fn describes_whole_transactions(&mut self) -> Result<bool, CallError> {
+        if !self.lists_transactions() {
+            return Ok(false);
+        }
+        let topics = vec![Struct::new().with("Name", "__consumer_offsets")];
+        let request = Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false);
+        let answer = self.send(ApiKey::METADATA, 4..=9, request).await?;
+        Ok(answer.structs("Topics").all(|topic| topic.i16("ErrorCode") != TOPIC_DENIED))
+    }
+
+    /// Fences the producer of a transactional id. Returns the id and epoch of its successor.
+    pub(crate) async fn init_transactional(
+        &mut self,
+        id: &str,
+        timeout_ms: i32,
+    ) -> Result<(i64, i16), CallError> {
+        let request = Struct::new().with("TransactionalId", id).with("TransactionTimeoutMs", timeout_ms);
+        let answer = self.call(ApiKey::INIT_PRODUCER_ID, 0..=2, request).await?;
+        Ok((answer.int("ProducerId"), answer.i16("ProducerEpoch")))
+    }
+
+    /// Adds partitions to a transaction. Those of a topic must be adjacent.
+    pub(crate) async fn add_partitions(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+        logs: &[Log],
+    ) -> Result<(), CallError> {
         let request = Struct::new()
-            .with("TransactionalId", &*open.transactional_id)
-            .with("TransactionTimeoutMs", timeout);
-        self.call(ApiKey::INIT_PRODUCER_ID, 0..=2, request).await.map(|_| Abort::Asked)
+            .with("V3AndBelowTransactionalId", id)
+            .with("V3AndBelowProducerId", producer.0)
+            .with("V3AndBelowProducerEpoch", producer.1)
+            .with("V3AndBelowTopics", by_topic(logs, "Partitions"));
+        let answer = self.call(ApiKey::ADD_PARTITIONS_TO_TXN, 0..=3, request).await?;
+        let mut results =
+            answer.structs("ResultsByTopicV3AndBelow").flat_map(|topic| topic.structs("ResultsByPartition"));
+        results.try_for_each(|result| {
+            super::check(
+                ApiKey::ADD_PARTITIONS_TO_TXN,
+                &Struct::new().with("ErrorCode", result.i16("PartitionErrorCode")),
+            )
+        })
     }
 
     /// Whether coordinators can be asked for their transactions (Kafka 3.0).
@@ -104,11 +196,7 @@ impl Admin<'_> {
         if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
             return Ok(BTreeMap::new());
         }
-        let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|of| {
-            let indexes = Vec::from_iter(of.iter().map(|(_, index)| Value::from(*index)));
-            Struct::new().with("Name", &*of[0].0).with("PartitionIndexes", indexes)
-        });
-        let request = Struct::new().with("Topics", Vec::from_iter(topics));
+        let request = Struct::new().with("Topics", by_topic(logs, "PartitionIndexes"));
         let mut found =
             TOPICS.read(&self.call(ApiKey::DESCRIBE_PRODUCERS, 0..=0, request).await?, |partition| {
                 let open = |of: &Struct| Some(of.int("CurrentTxnStartOffset")).filter(|offset| *offset >= 0);

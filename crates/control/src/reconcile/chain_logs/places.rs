@@ -1,13 +1,15 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, View};
+use crate::replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Replayed, View};
 use pointsman_core::{
     Now,
     failover::moves::Step,
     fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT},
-    log::{ClusterId, Log, Places, SeenCorrections, SeenDeletions, migration::Placements},
+    log::{
+        ClusterId, Log, Places, Replay, ReplayStage, SeenCorrections, SeenDeletions, migration::Placements,
+    },
     observe::replication::Discarded,
 };
 use std::{
@@ -30,6 +32,8 @@ pub(crate) struct Copiers {
     pub(crate) discarded: watch::Sender<Vec<Discarded>>,
     /// A copier waits for a switch in place, to deliver late records of compacted topics.
     pub(crate) hold: Option<oneshot::Sender<Hold>>,
+    /// From the end of a replay to that of its fence.
+    pub(crate) replayed: Option<Replayed>,
     /// Copiers that wait until their changes of a generation are stored.
     pub(crate) storing: Vec<(u64, oneshot::Sender<()>)>,
     /// The generation with the last change of a ledger.
@@ -149,6 +153,17 @@ impl ChainLogs {
         // The ids of these topics have to be stored with their places.
         self.compared.clear();
         has_changed
+    }
+
+    /// Takes a replay with the places that hide it. Returns false if its fence has ended.
+    pub(in super::super) fn begin_replay(&mut self, replay: &Replay, changes: &[Change]) -> bool {
+        let is_fenced = self.moving.is_some_and(|moving| moving.step() <= Step::Fence)
+            && self.clusters.as_ref().is_some_and(|clusters| clusters.home == replay.from);
+        if is_fenced {
+            self.change_places(changes);
+            Arc::make_mut(&mut self.topics).set_replay(ReplayStage::Begun, Some(replay));
+        }
+        is_fenced
     }
 
     /// Gives cut logs a new span, and returns whether there were any. `generation`: the next one.

@@ -422,6 +422,7 @@ impl Reconciler {
             passed_barrier: self.migration.agreed(),
             serves_all_migrations: true,
             reads_amendments: true,
+            resumes_transactions: true,
             copies: Some(
                 self.chains
                     .iter()

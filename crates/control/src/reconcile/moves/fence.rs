@@ -23,6 +23,7 @@ impl Reconciler {
         let Chain { machine, one_log: Some(logs), rules, .. } = &mut self.chains[at] else { return };
         let is_planned = machine.planned().is_some_and(|[from, _]| logs.is_on(from));
         logs.interrupt();
+        logs.copiers.replayed = None;
         let kind = if is_planned { Kind::Switch } else { Kind::Failover };
         // A new leader finds the fence without its move.
         let taken = machine.take_move().filter(|of| of.kind() == kind);
@@ -38,6 +39,9 @@ impl Reconciler {
     pub(in super::super) fn on_fenced(&mut self, at: usize, generation: u64) {
         let (now, missing) = (self.around.clock.now(), self.missing_ends(at, generation).unwrap_or_default());
         let Chain { id, machine, one_log, .. } = &mut self.chains[at];
+        if one_log.iter().flat_map(|logs| &logs.copiers.replayed).any(|replayed| !replayed.is_intact()) {
+            return self.step(at, Input::Behind { generation });
+        }
         let Some((moving, topic)) =
             one_log.as_mut().and_then(|logs| logs.moving.as_mut()).zip(missing.first())
         else {
@@ -113,6 +117,48 @@ impl Reconciler {
         }
     }
 
+    /// The wait of a planned switch until its target has all records.
+    fn catch_up(
+        &self,
+        at: usize,
+        clusters: [&ClusterMonitor; 2],
+        generation: u64,
+    ) -> Pin<Box<dyn Future<Output = Event> + Send>> {
+        let chain = &self.chains[at];
+        let (id, patience) = (chain.id.clone(), chain.rules.catch_up);
+        let outcome = move |has_all, id| {
+            if has_all { Event::Fenced(id, generation) } else { Event::Behind(id, generation) }
+        };
+        if chain.is_replicated() {
+            let copied = Box::pin(copies_caught_up(clusters, patience, &self.around.dialer, id.clone()));
+            Box::pin(async move { outcome(copied.await, id) })
+        } else if let Some(copier) =
+            chain.one_log.as_ref().and_then(|logs| logs.copiers.to(&clusters[1].config.name))
+        {
+            let copied = copier.caught_up(patience, self.resumable_producers(at));
+            Box::pin(async move {
+                match copied.await {
+                    Ok(Some(replayed)) => Event::Replayed(id, generation, replayed.into()),
+                    Ok(None) => outcome(true, id),
+                    Err(why) => {
+                        tracing::error!(
+                            virtual_cluster = id.name(),
+                            "the switch was cancelled after {patience:?}: {why}; switch again when the copy has caught up"
+                        );
+                        outcome(false, id)
+                    }
+                }
+            })
+        } else if chain.wants_copies() {
+            // Nothing is copied until all instances of a fleet agree.
+            let has_all = chain.one_log.as_ref().is_none_or(|logs| logs.copiers.views.is_none());
+            Box::pin(std::future::ready(outcome(has_all, id)))
+        } else {
+            let catch_up = CatchUp::new(clusters, patience);
+            Box::pin(async move { outcome(catch_up.reached(&id).await, id) })
+        }
+    }
+
     pub(in super::super) fn await_local_fence(&self, at: usize, generation: u64, ticket: Ticket) {
         let (fence, events, published) =
             (self.around.fence.clone(), self.events.clone(), self.snapshots.borrow().generation);
@@ -123,29 +169,7 @@ impl Reconciler {
         if let [from, to] = planned[..]
             && !patience.is_zero()
         {
-            let caught_up: Pin<Box<dyn Future<Output = bool> + Send>> = if chain.is_replicated() {
-                Box::pin(copies_caught_up([from, to], patience, &self.around.dialer, id.clone()))
-            } else if let Some(copier) =
-                chain.one_log.as_ref().and_then(|logs| logs.copiers.to(&to.config.name))
-            {
-                let (copied, id) = (copier.caught_up(patience), id.clone());
-                Box::pin(async move {
-                    let Err(why) = copied.await else { return true };
-                    tracing::error!(
-                        virtual_cluster = id.name(),
-                        "the switch was cancelled after {patience:?}: {why}; switch again when the copy has caught up"
-                    );
-                    false
-                })
-            } else if chain.wants_copies() {
-                // Nothing is copied until all instances of a fleet agree.
-                Box::pin(std::future::ready(
-                    chain.one_log.as_ref().is_none_or(|logs| logs.copiers.views.is_none()),
-                ))
-            } else {
-                let (catch_up, id) = (CatchUp::new([from, to], patience), id.clone());
-                Box::pin(async move { catch_up.reached(&id).await })
-            };
+            let caught_up = self.catch_up(at, [from, to], generation);
             self.around.tasks.spawn(async move {
                 let all = async { tokio::join!(fence.passed(id.virtual_cluster(), published), ticket.stored()) };
                 if timeout(FENCE_WAIT, all).await.is_err() {
@@ -155,8 +179,7 @@ impl Reconciler {
                         "connections or the state store did not follow within {FENCE_WAIT:?}; the switch goes on"
                     );
                 }
-                let event = if catch_panic(caught_up).await == Some(true) { Event::Fenced } else { Event::Behind };
-                events.send(event(id, generation));
+                events.send(catch_panic(caught_up).await.unwrap_or(Event::Behind(id, generation)));
             });
             return;
         }

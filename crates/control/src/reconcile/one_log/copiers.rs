@@ -52,6 +52,7 @@ impl Reconciler {
         let Some(logs) = &mut self.chains[at].one_log else { return };
         // Only the leader can hold produces, and the delivery keeps its partitions while it waits.
         logs.copiers.hold.take_if(|_| follows);
+        logs.copiers.replayed.take_if(|_| follows);
         logs.copiers.storing = storing;
         let Some(mut pairs) = pairs else { return };
         logs.copiers.in_use.clear();
@@ -236,6 +237,7 @@ impl Reconciler {
                 }
                 logs.change_places(&changes).then_some(reply)
             }
+            Request::Replay(replay, changes, reply) => logs.begin_replay(&replay, &changes).then_some(reply),
             Request::Cuts(cuts) => {
                 if logs.take_cuts(&cuts, self.generation + 1) {
                     self.decide();

@@ -14,7 +14,7 @@ use crate::{
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     limits::{ENDS_WAIT, FENCE_WAIT, MANY_PARTITIONS},
-    log::Rule,
+    log::{ReplayStage, Rule},
 };
 use std::time::Duration;
 use tokio::time::timeout;
@@ -74,6 +74,17 @@ impl Reconciler {
         let mut plan = Plan::new(logs, &self.clusters, &self.chains[at], to, generation)?;
         plan.switch.is_in_fleet = self.fleet.is_some();
         plan.switch.copied = logs.copiers.wanted(plan.switch.topics.iter().flatten().map(|(topic, _)| topic));
+        if plan.switch.from != plan.switch.to {
+            let accepted = self.chains[at].accepted_replay().filter(|replay| replay.to == plan.switch.to);
+            // After a failover amid a replay, its transactions still have to be aborted there.
+            let begun = logs
+                .topics
+                .replay(ReplayStage::Begun)
+                .filter(|replay| replay.to == plan.switch.to && accepted.is_none());
+            plan.topics.set_replay(ReplayStage::Begun, begun.as_ref());
+            plan.topics.set_replay(ReplayStage::Accepted, accepted.as_ref());
+            plan.switch.replayed = accepted.map(|replay| replay.tails).unwrap_or_default();
+        }
         Some(plan)
     }
 

@@ -90,12 +90,19 @@ impl Task {
     }
 
     async fn extents(&mut self, deadline: Instant) -> LogOffsets {
-        let mut ends = self.all_ends(deadline).await;
+        let (mut ends, mut starts) = (self.all_ends(deadline).await, LogOffsets::default());
+        let mut asked = BTreeSet::new();
         for answer in self.ask_leaders(START, &LogOffsets::default(), Instant::now() + ENDS_WAIT).await {
             self.ends.take_starts(named(&answer));
-            let served = BTreeSet::from_iter(answer.1.iter().map(|(number, _)| *number));
-            let refused = answer.0.iter().enumerate().filter(|(number, _)| !served.contains(number));
-            refused.for_each(|(_, (topic, partition))| ends.set(topic, *partition, 0));
+            named(&answer).for_each(|(topic, partition, start)| starts.set(topic, partition, start));
+            asked.extend(answer.0);
+        }
+        for log @ (topic, partition) in self.brokers.values().flat_map(|broker| broker.logs.iter()) {
+            if starts.get(topic, *partition).is_none()
+                && (asked.contains(log) || ends.get(topic, *partition).is_some())
+            {
+                ends.set(topic, *partition, 0);
+            }
         }
         ends
     }

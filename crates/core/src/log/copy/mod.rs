@@ -9,6 +9,7 @@ mod pack;
 mod run;
 #[cfg(test)]
 mod tests;
+mod unstable;
 
 pub use deleted::DeletedKeys;
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
@@ -18,3 +19,4 @@ pub use foreign::{Discards, ForeignRecords, ForeignTail};
 pub use late::{LateRecords, Owed, Writer};
 pub use pack::{Batch, Packed, Packing};
 pub use run::{Cursor, Run};
+pub use unstable::{ReplayedBatch, Unstable};

@@ -131,7 +131,7 @@ fn epoch(shift: i64) -> i16 {
     i16::try_from(shift.rem_euclid(32_749)).unwrap_or(0)
 }
 
-fn addressed(mut batch: Vec<u8>, producer: i64, (epoch, sequence): (i16, i32)) -> Bytes {
+pub(super) fn addressed(mut batch: Vec<u8>, producer: i64, (epoch, sequence): (i16, i32)) -> Bytes {
     let patched = patch_base_offset(&mut batch, 0) && patch_producer(&mut batch, producer, epoch, sequence);
     debug_assert!(patched, "a batch has a header");
     batch.into()

@@ -3,6 +3,7 @@
 mod late;
 mod packing;
 mod runs;
+mod unstable;
 
 use super::*;
 use crate::log::OPEN;

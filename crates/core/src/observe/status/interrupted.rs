@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// The JSON of a transaction without its id.
 const ENTRY_BYTES: usize = 120;
 
-/// The transactions of Pointsman's clients that were open at a switch. They cannot commit through it any more.
+/// The transactions of Pointsman's clients that were open at a switch. They are aborted on the old cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct Interrupted {
@@ -60,6 +60,7 @@ mod tests {
             producer_id: 0,
             producer_epoch: 0,
             in_doubt: false,
+            continued: false,
         });
         let mut list = Interrupted::new("primary", all.into()).unwrap();
 

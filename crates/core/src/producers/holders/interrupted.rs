@@ -1,6 +1,6 @@
 //! The transactions that are open in a term that has ended.
 
-use super::{Holders, Identity, Renewal};
+use super::{Holders, Identity};
 use crate::{Now, producers::producer_ids::ProducerIds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,9 @@ pub struct InterruptedTransaction {
     pub producer_epoch: i16,
     /// Whether its commit was in flight, and may have succeeded.
     pub in_doubt: bool,
+    /// Whether it was replayed, and goes on on the new cluster.
+    #[serde(default)]
+    pub continued: bool,
 }
 
 impl Holders {
@@ -28,16 +31,14 @@ impl Holders {
         let table = self.table();
         let open = table.producers.iter().filter_map(|(id, holder)| {
             let left = holder.open.filter(|open| open.term == ids.term())?.until.checked_sub(now)?;
-            let there = match holder.renewal {
-                Renewal::Done(term, there) if term == ids.term() => there,
-                _ => Identity { id: ids.upstream(*id), epoch: holder.epoch },
-            };
+            let there = table.upstream(Identity { id: *id, epoch: holder.epoch }, ids);
             Some(InterruptedTransaction {
                 until_ms: now_ms.saturating_add(left.as_millis().try_into().ok()?),
                 transactional_id: holder.name.clone(),
                 producer_id: there.id,
                 producer_epoch: there.epoch,
                 in_doubt: holder.is_committing,
+                continued: false,
             })
         });
         open.collect()

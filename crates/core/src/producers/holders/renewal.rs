@@ -1,6 +1,6 @@
 //! Renewed producers: the id, epoch and sequence numbers under which a cluster knows a producer of another term.
 
-use super::{Holders, Identity, PARTITION, Renewal};
+use super::{Holders, Identity, PARTITION, Renewal, Table};
 use std::sync::Arc;
 
 /// A producer of another term.
@@ -31,12 +31,7 @@ impl Holders {
 
     /// How the cluster of this term knows a producer of another one, if it was given an id there.
     pub fn here(&self, producer: i64, term: i64) -> Option<Renewed> {
-        let table = self.table();
-        let holder = table.producers.get(&producer)?;
-        match holder.renewal {
-            Renewal::Done(known, here) if known == term => Some(Renewed { epoch: holder.epoch, here }),
-            _ => None,
-        }
+        self.table().here(producer, term)
     }
 
     /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
@@ -50,11 +45,14 @@ impl Holders {
         term: i64,
     ) -> Option<(Identity, i32)> {
         let mut table = self.table();
-        let holder = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch)?;
-        let Renewal::Done(known, here) = holder.renewal else { return None };
-        if known != term {
-            return None;
-        }
+        let here = table.here(producer.id, term).filter(|renewed| renewed.epoch == producer.epoch)?.here;
+        let replayed =
+            table.alias(producer.id, term).and_then(|(_, alias)| alias.begun_in(&(topic.clone(), partition)));
+        let holder = table.holder(producer).filter(|holder| holder.renewal == Renewal::Done(term, here));
+        let Some(holder) = holder.filter(|_| replayed.is_none()) else {
+            // A former process may have chosen a base. A broker refuses a number that is too high, but may drop one that is too low.
+            return Some((here, sequence.wrapping_sub(replayed.unwrap_or(0)) & i32::MAX));
+        };
         // With KIP-890 each transaction begins at 0. Its first batch is refused for the renewal, so the second one may come here first.
         let first = if begins && holder.ended_in.is_none() { 0 } else { sequence };
         let before = holder.begun.len();
@@ -65,5 +63,16 @@ impl Holders {
             table.announce_with(producer.id, &[((topic.clone(), partition), begun)], &[]);
         }
         Some((here, sequence.wrapping_sub(begun) & i32::MAX))
+    }
+}
+
+impl Table {
+    pub(super) fn here(&self, producer: i64, term: i64) -> Option<Renewed> {
+        match self.producers.get(&producer).map(|holder| (holder.epoch, holder.renewal)) {
+            Some((epoch, Renewal::Done(known, here))) if known == term => Some(Renewed { epoch, here }),
+            _ => self
+                .alias(producer, term)
+                .map(|(epoch, alias)| Renewed { epoch: *epoch, here: alias.producer.into() }),
+        }
     }
 }

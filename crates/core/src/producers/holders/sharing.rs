@@ -317,6 +317,17 @@ impl Holder {
         is_new || is_edited || is_renewed
     }
 
+    /// Each instance takes this step by itself, with the same result. The transaction counts as a later one, or it would be open twice.
+    pub(super) fn count_resumption(&mut self, term: i64) {
+        let Some(Shared { transaction, renewing, .. }) = self.shared.as_deref_mut() else { return };
+        (transaction.number, transaction.open_in) = (transaction.number.saturating_add(1), Some(term));
+        *renewing = Renewing {
+            version: (renewing.version.0.saturating_add(2), 0),
+            renewal: self.renewal,
+            moved_to: None,
+        };
+    }
+
     fn entry(&self, id: i64, begun: &[Begun], topics: &[Arc<str>], now: Now) -> Change {
         let (transaction, renewing) =
             self.shared.as_ref().map(|of| (of.transaction, of.renewing)).unwrap_or_default();

@@ -253,7 +253,10 @@ impl Numbers {
                 fetch::RESPONSES_PARTITIONS_ABORTED_TRANSACTIONS_FIRST_OFFSET => section.base(offset).max(0),
                 _ => section.number(offset),
             },
-            (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) => log.latest(offset),
+            (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) => {
+                let stable = log.replayed_stable(offset).filter(|_| one_log.topics.has_accepted_replay());
+                stable.unwrap_or_else(|| log.latest(offset))
+            }
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(time))) if is_anywhere(*time) => {
                 let found = log.at_time(|asked| (asked == cluster).then_some(offset)).unwrap_or(-1);
                 let found = if *time >= 0 { log.including_watched(found) } else { found };

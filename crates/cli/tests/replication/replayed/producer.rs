@@ -1,0 +1,68 @@
+//! A transactional producer of either protocol. It can use any connection, as Flink's does after a restore.
+
+use super::super::client::*;
+use pointsman_sandbox::client::batch::Stamp;
+use pointsman_wire::{Struct, Value, batch::TRANSACTIONAL, builder::restamp};
+use std::collections::BTreeMap;
+
+#[derive(Clone)]
+pub(super) struct Producer {
+    name: &'static str,
+    /// Of the transaction protocol.
+    version: i16,
+    stamp: Stamp,
+    sequences: BTreeMap<Partition<'static>, i32>,
+}
+
+impl Producer {
+    pub(super) fn new(client: &Client, name: &'static str, version: i16) -> Self {
+        Self { name, version, stamp: client.producer(Some(name)), sequences: BTreeMap::new() }
+    }
+
+    /// Writes one record, and returns its offset.
+    pub(super) fn send(&mut self, client: &Client, to: Partition<'static>, word: &str) -> i64 {
+        if self.version == 1 {
+            let topic = Struct::new().with("Name", to.0).with("Partitions", vec![Value::from(to.1)]);
+            let request = Struct::new()
+                .with("V3AndBelowTransactionalId", self.name)
+                .with("V3AndBelowProducerId", self.stamp.id)
+                .with("V3AndBelowProducerEpoch", self.stamp.epoch)
+                .with("V3AndBelowTopics", vec![topic]);
+            client.call(ADD_PARTITIONS, &request);
+        }
+        let sequence = self.sequences.entry(to).or_default();
+        let mut batch = batch(word, Stamp { sequence: *sequence, ..self.stamp }).to_vec();
+        restamp(&mut batch, 0, TRANSACTIONAL);
+        *sequence += 1;
+        client.produce_in((PRODUCE.0, 10 + self.version), to, batch.into(), Some(self.name))
+    }
+
+    pub(super) fn commit(&mut self, client: &Client) {
+        self.end(client, true);
+    }
+
+    pub(super) fn abort(&mut self, client: &Client) {
+        self.end(client, false);
+    }
+
+    /// The answer to one commit, if that is an error.
+    pub(super) fn refusal(&self, client: &Client) -> Option<String> {
+        client.try_call((END_TXN.0, 3 + self.version), &self.ending(true)).err()
+    }
+
+    fn end(&mut self, client: &Client, commits: bool) {
+        let answer = client.call((END_TXN.0, 3 + self.version), &self.ending(commits));
+        if self.version == 2 {
+            (self.stamp.id, self.stamp.epoch) = (answer.int("ProducerId"), answer.i16("ProducerEpoch"));
+            self.sequences.clear();
+        }
+    }
+
+    fn ending(&self, commits: bool) -> Struct {
+        Struct::new()
+            .with("TransactionalId", self.name)
+            .with("ProducerId", self.stamp.id)
+            .with("ProducerEpoch", self.stamp.epoch)
+            .with("Committed", commits)
+    }
+}

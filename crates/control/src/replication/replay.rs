@@ -1,0 +1,219 @@
+//! Takes open transactions to the target of a planned switch, during its fence (`docs/decisions/0052-replay.md`).
+//!
+//! The source keeps them until the target is active, so any failure only cancels the switch.
+
+mod source;
+mod target;
+
+use super::{
+    aborts,
+    brokers::Brokers,
+    link::{Change, Fault, Link, Owner, RETRY, Request},
+    listing,
+};
+use crate::kafka::Log;
+use pointsman_core::{
+    Now,
+    limits::REPLAY_BYTES,
+    log::{OPEN, Places, Replay, ReplayedTails, Stage},
+    producers::{commits::Commits, producer_ids::ProducerIds},
+};
+use source::{Found, Tail};
+use std::{
+    fmt,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+use tokio::{
+    sync::{OwnedMutexGuard, oneshot},
+    time::{sleep, timeout},
+};
+
+/// The transactional producers of the term that a switch ends.
+pub(crate) struct Producers {
+    pub(crate) commits: Arc<Commits>,
+    pub(crate) term: u32,
+    pub(crate) ids: ProducerIds,
+}
+
+/// A replay that has its partitions for itself. Unless it is accepted, the target's transactions are aborted when this is dropped.
+pub(crate) struct Replayed {
+    link: Arc<Link>,
+    replay: Replay,
+    is_accepted: bool,
+    _ids: OwnedMutexGuard<()>,
+}
+
+/// `None`: no transaction can be replayed. The error is why the switch has to be cancelled.
+pub(super) async fn run(
+    link: &Arc<Link>,
+    producers: &Producers,
+    patience: Duration,
+) -> Result<Option<Replayed>, String> {
+    let open = producers.commits.holders.resumable(producers.ids, link.now());
+    if open.is_empty() {
+        return Ok(None);
+    }
+    let (mut brokers, mut why) = (Brokers::new(&link.source), "a broker does not answer".to_owned());
+    let end = link.now() + patience;
+    let work = async {
+        let found = loop {
+            match Box::pin(source::find(link, &mut brokers, producers, &open)).await {
+                Err(Fault::Transient(fault)) => why = fault,
+                outcome => break outcome?,
+            }
+            sleep(RETRY).await;
+        };
+        if found.transactions.is_empty() {
+            return Ok(None);
+        }
+        why = "the target was too slow; raise failover.catch_up".into();
+        let has_records = !found.tails.is_empty();
+        match Box::pin(replay(link, &mut brokers, found, (producers.term, end))).await {
+            Err(Fault::Lasting(why)) if !has_records => {
+                tracing::warn!("the switch aborts open transactions without records: {why}");
+                Ok(None)
+            }
+            outcome => outcome.map(Some),
+        }
+    };
+    let outcome = timeout(patience, work).await.unwrap_or(Err(Fault::Transient(why)));
+    outcome.map_err(|(Fault::Transient(why) | Fault::Lasting(why))| {
+        format!("open transactions were not replayed: {why}")
+    })
+}
+
+async fn replay(
+    link: &Arc<Link>,
+    source: &mut Brokers,
+    found: Found,
+    (term, end): (u32, Now),
+) -> Result<Replayed, Fault> {
+    let mut tails = ReplayedTails::new();
+    for Tail { log: (topic, index), numbers, .. } in found.tails.iter() {
+        tails.entry(topic.clone()).or_default().insert(*index, numbers.clone());
+    }
+    let others_caught_up =
+        || Box::pin(listing::caught_up(link.clone(), end.saturating_sub(link.now() + RETRY), &tails));
+    // Nothing is written for a switch that another partition cancels.
+    others_caught_up().await.map_err(Fault::Transient)?;
+    let replay = Replay {
+        term,
+        from: link.source.id,
+        to: link.target.id,
+        tails: tails.clone(),
+        transactions: Vec::new(),
+    };
+    let ids = link.transactional_ids.clone().lock_owned().await;
+    let mut replayed = Replayed { link: link.clone(), replay, is_accepted: false, _ids: ids };
+    let mut target = Brokers::new(&link.target);
+    let (registered, ()) =
+        tokio::join!(target::register(link, &mut target, &found), replayed.take_partitions());
+    replayed.replay.transactions = registered?;
+    replayed.store().await?;
+    let transactions = &replayed.replay.transactions;
+    target::begin(link, &mut target, &found, transactions).await?;
+    target::write(link, &found.tails, transactions).await?;
+    others_caught_up().await.map_err(Fault::Transient)?;
+    tokio::try_join!(
+        source::check_unchanged(source, &found),
+        target::check_whole(&mut target, &found.tails)
+    )?;
+    tracing::info!(
+        cluster = &*link.target.cluster.name,
+        partitions = found.tails.len(),
+        "{} open transactions are replayed",
+        transactions.len()
+    );
+    Ok(replayed)
+}
+
+impl Replayed {
+    /// Whether its copier still runs, and each tail still follows its copy.
+    pub(crate) fn is_intact(&self) -> bool {
+        let stage = |log: &Log| self.link.log(log).places(self.replay.to).map(Places::stage);
+        !self.link.around.tasks.stop.is_cancelled()
+            && (self.link.around.has_permit)()
+            && self.tails().all(|(log, first)| stage(&log) == Some(Stage::Void(first)))
+    }
+
+    /// Returns what has to be stored with the activation of a cluster, if that is its target.
+    pub(crate) fn accept(mut self, active: &str) -> Option<Replay> {
+        self.is_accepted = self.is_intact() && *self.link.target.cluster.name == *active;
+        self.is_accepted.then(|| self.replay.clone())
+    }
+
+    /// Each with its first number.
+    fn tails(&self) -> impl Iterator<Item = (Log, i64)> + use<> {
+        let all = self.replay.tails.iter().flat_map(|(topic, tails)| {
+            tails.iter().map(|(index, numbers)| ((topic.clone(), *index), numbers.start))
+        });
+        Vec::from_iter(all).into_iter()
+    }
+
+    /// A lane would go on if a transaction timed out.
+    async fn take_partitions(&self) {
+        loop {
+            let mut has_all = true;
+            for (log, _) in self.tails() {
+                self.link.edit(&log, |partition| {
+                    partition.is_replayed = true;
+                    if partition.owner == Owner::Peer {
+                        partition.owner = Owner::Replay;
+                    }
+                    has_all &= partition.owner == Owner::Replay;
+                });
+            }
+            if has_all {
+                return;
+            }
+            self.link.urgent_checks.fetch_add(1, Ordering::Relaxed);
+            sleep(RETRY / 5).await;
+        }
+    }
+
+    /// From here on, whoever finds the target as a standby aborts its transactions and hides its tails.
+    async fn store(&self) -> Result<(), Fault> {
+        let Replay { from, to, .. } = self.replay;
+        if !serde_json::to_vec(&self.replay).is_ok_and(|text| text.len() <= REPLAY_BYTES) {
+            return Err(Fault::Lasting(format!(
+                "the list of their partitions exceeds {} KiB",
+                REPLAY_BYTES >> 10
+            )));
+        }
+        let changes = Vec::from_iter(self.tails().filter_map(|(log, first)| {
+            let before = self.link.log(&log);
+            let mut places = before.places(to).filter(|places| places.stage() == Stage::Following)?.clone();
+            (places.diverged, places.is_void) = (Some(first), true);
+            Some(Change { log, clusters: [from, to], before, kept: 0..OPEN, after: Some(places) })
+        }));
+        let (reply, stored) = oneshot::channel();
+        (self.link.around.ask)(Request::Replay(self.replay.clone(), changes, reply));
+        match stored.await.is_ok() && self.is_intact() {
+            true => Ok(()),
+            false => Err(Fault::Transient("their logs have changed meanwhile".into())),
+        }
+    }
+}
+
+impl Drop for Replayed {
+    fn drop(&mut self) {
+        for (log, _) in self.tails() {
+            self.link.edit(&log, |partition| {
+                partition.is_replayed = false;
+                if partition.owner == Owner::Replay && !self.is_accepted {
+                    (partition.owner, partition.cursor) = (Owner::Survey, None);
+                }
+            });
+        }
+        if !self.is_accepted {
+            aborts::undo(&self.link, &self.replay);
+        }
+    }
+}
+
+impl fmt::Debug for Replayed {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.replay.fmt(formatter)
+    }
+}

@@ -1,0 +1,136 @@
+//! What the active cluster has of the open transactions.
+
+use super::Producers;
+use crate::{
+    kafka::{Log, admin::transactions::Ongoing},
+    replication::{
+        brokers::Brokers,
+        link::{Fault, Link, Owner},
+    },
+};
+use pointsman_core::{
+    log::copy::{Cursor, Unstable},
+    producers::holders::OpenTransaction,
+};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
+
+/// The transactions that can be replayed, and the partitions in which they have records.
+pub(super) struct Found {
+    pub(super) transactions: Vec<(OpenTransaction, Ongoing)>,
+    pub(super) tails: Arc<[Tail]>,
+}
+
+/// A log from its last stable offset to its end.
+pub(super) struct Tail {
+    pub(super) log: Log,
+    pub(super) offsets: Range<i64>,
+    pub(super) numbers: Range<i64>,
+    pub(super) unstable: Unstable,
+    /// The end of the copy.
+    pub(super) cursor: Cursor,
+    pub(super) batch_bytes: usize,
+}
+
+/// Fails until the copies of their partitions have all stable records.
+pub(super) async fn find(
+    link: &Link,
+    source: &mut Brokers,
+    producers: &Producers,
+    open: &[OpenTransaction],
+) -> Result<Found, Fault> {
+    let (mut transactions, mut tails) = (Vec::new(), Vec::new());
+    let (side, mut admin) = source.controller().await?;
+    // A prefix hides `__consumer_offsets` too.
+    let is_informed =
+        side.dialer.renaming().is_none() && side.ask(admin.describes_whole_transactions()).await?;
+    for open in open {
+        let described = if is_informed { describe(source, open).await? } else { None };
+        let why = match described {
+            None => "the cluster does not show it as open with all its partitions",
+            Some(_) if producers.commits.offsets.has(open.client) => "it has group offsets",
+            Some(ongoing) if ongoing.partitions.iter().all(|log| is_copied(link, log)) => {
+                transactions.push((open.clone(), ongoing));
+                continue;
+            }
+            Some(_) => "it has group offsets, or a topic without a copy",
+        };
+        tracing::info!(transactional_id = ?open.name, "an open transaction cannot be replayed: {why}");
+    }
+    let logs = BTreeSet::from_iter(transactions.iter().flat_map(|(_, ongoing)| ongoing.partitions.clone()));
+    logs.iter().for_each(|log| link.take_over(log));
+    let copies = logs.into_iter().map(|log| empty_tail(link, log)).collect::<Result<Vec<_>, _>>()?;
+    for mut tail in copies {
+        read(source, &mut tail).await?;
+        let is_known = |producer| {
+            transactions.iter().any(|(open, ongoing)| {
+                open.alias.producer == producer && ongoing.partitions.contains(&tail.log)
+            })
+        };
+        if let Some(((id, _), _)) = tail.unstable.open().find(|(producer, _)| !is_known(*producer)) {
+            return Err(waiting(&tail.log, &format!("has one of producer {id}, which cannot be replayed")));
+        }
+        tails.extend((!tail.offsets.is_empty()).then_some(tail));
+    }
+    Ok(Found { transactions, tails: tails.into() })
+}
+
+/// A request from before the fence can arrive late, and a transaction can time out.
+pub(super) async fn check_unchanged(source: &mut Brokers, found: &Found) -> Result<(), Fault> {
+    for (open, ongoing) in &found.transactions {
+        if describe(source, open).await?.as_ref() != Some(ongoing) {
+            return Err(source.side.transient(&format!("transaction {:?} has changed meanwhile", open.name)));
+        }
+    }
+    let ends = source.offsets(&Vec::from_iter(found.tails.iter().map(|tail| tail.log.clone()))).await;
+    let grown =
+        found.tails.iter().find(|tail| ends.get(&tail.log).is_none_or(|now| now.end != tail.offsets.end));
+    grown.map_or(Ok(()), |tail| Err(waiting(&tail.log, "has changed meanwhile")))
+}
+
+async fn describe(source: &mut Brokers, open: &OpenTransaction) -> Result<Option<Ongoing>, Fault> {
+    let Some((side, mut coordinator)) = source.transaction_coordinator(&open.name).await? else {
+        return Ok(None);
+    };
+    side.ask(coordinator.ongoing(&open.name, open.alias.producer)).await
+}
+
+fn is_copied(link: &Link, log: &Log) -> bool {
+    (link.view().wants)(&log.0)
+        && link.partitions().get(log).is_none_or(|partition| partition.need().is_none())
+}
+
+/// Where the checked copy of a partition ends.
+fn empty_tail(link: &Link, log: Log) -> Result<Tail, Fault> {
+    let partition = link.partitions().get(&log).filter(|partition| partition.owner == Owner::Lane).cloned();
+    let copy = partition
+        .and_then(|partition| Some((partition.cursor?, partition.batch_bytes?, link.whole_place(&log)?)));
+    let (cursor, batch_bytes, place) = copy.ok_or_else(|| waiting(&log, "is not in sync"))?;
+    let (spans, number) = (link.log(&log), place.number(cursor.offset));
+    // After an earlier replay the transaction begins before the open span.
+    let (rest, open) = (spans.rest_from(number, |_| 0), spans.open());
+    let adjoins = rest.real >= open.real || (rest.end, rest.number(rest.end)) == (open.real, open.first);
+    if (rest.cluster, rest.first) != (open.cluster, number) || !adjoins {
+        return Err(waiting(&log, "is not in sync"));
+    }
+    let (offsets, numbers) = (rest.real..rest.real, number..number);
+    Ok(Tail { log, offsets, numbers, unstable: Unstable::default(), cursor, batch_bytes })
+}
+
+/// Extends an empty tail to the end of its log.
+async fn read(source: &mut Brokers, tail: &mut Tail) -> Result<(), Fault> {
+    let Tail { log, offsets, numbers, unstable, .. } = tail;
+    let bounds = source.read(log, offsets.start, 1, true).await?;
+    if bounds.stable != offsets.start {
+        return Err(waiting(log, "is not in sync"));
+    }
+    (offsets.end, numbers.end) = (bounds.end, numbers.start + bounds.end - offsets.start);
+    let scan = source.scan(log, offsets.clone(), false, |batch| {
+        unstable.note(batch);
+        Ok(())
+    });
+    scan.await
+}
+
+fn waiting((topic, index): &Log, why: &str) -> Fault {
+    Fault::Transient(format!("partition {index} of topic {topic} {why}"))
+}

@@ -1,0 +1,173 @@
+//! Opens the transactions on the standby, and writes the tails there.
+
+use super::source::{Found, Tail};
+use crate::{
+    clock::Clock,
+    kafka::Log,
+    replication::{
+        brokers::{ACKS_MS, Brokers},
+        link::{Fault, Link, RETRY},
+    },
+};
+use pointsman_core::{
+    limits::{REPLAY_WINDOW, REPLAY_WRITERS},
+    log::{Alias, ReplayedTransaction, copy::ReplayedBatch},
+};
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::{task::JoinSet, time::sleep};
+
+/// By the producer id on the source.
+type Transactions = BTreeMap<i64, ReplayedTransaction>;
+
+/// Gets a producer for each transaction. The first request may have to wait for the creation of the transaction log.
+pub(super) async fn register(
+    link: &Link,
+    target: &mut Brokers,
+    found: &Found,
+) -> Result<Vec<ReplayedTransaction>, Fault> {
+    let mut all = Vec::new();
+    for (open, ongoing) in &found.transactions {
+        let producer = loop {
+            match init(link, target, &open.name, ongoing.timeout_ms).await {
+                Err(Fault::Transient(why)) => tracing::debug!("a replay asks for its producer again: {why}"),
+                outcome => break outcome?,
+            }
+            sleep(RETRY).await;
+        };
+        let begun = found.tails.iter().filter_map(|tail| {
+            let (_, first) = tail.unstable.open().find(|(producer, _)| *producer == open.alias.producer)?;
+            Some((
+                tail.log.clone(),
+                first.wrapping_add(open.alias.begun_in(&tail.log).unwrap_or(0)) & i32::MAX,
+            ))
+        });
+        all.push(ReplayedTransaction {
+            name: open.name.clone(),
+            client: (open.client.id, open.client.epoch),
+            timeout_ms: ongoing.timeout_ms,
+            until_ms: Clock::unix_ms() + u64::from(ongoing.timeout_ms.unsigned_abs()),
+            source: open.alias.clone(),
+            target: Alias { producer, begun: begun.collect() },
+        });
+    }
+    Ok(all)
+}
+
+async fn init(link: &Link, target: &mut Brokers, name: &str, timeout_ms: i32) -> Result<(i64, i16), Fault> {
+    let (side, mut coordinator) =
+        target.transaction_coordinator(name).await?.ok_or_else(|| denied(link, name))?;
+    let _writing = link.begin_write().await;
+    side.ask(coordinator.init_transactional(name, timeout_ms)).await
+}
+
+/// Adds their partitions, also those without a record yet.
+pub(super) async fn begin(
+    link: &Link,
+    target: &mut Brokers,
+    found: &Found,
+    registered: &[ReplayedTransaction],
+) -> Result<(), Fault> {
+    for ((open, ongoing), transaction) in found.transactions.iter().zip(registered) {
+        let (side, mut coordinator) =
+            target.transaction_coordinator(&open.name).await?.ok_or_else(|| denied(link, &open.name))?;
+        let _writing = link.begin_write().await;
+        side.ask(coordinator.add_partitions(&open.name, transaction.target.producer, &ongoing.partitions))
+            .await?;
+    }
+    Ok(())
+}
+
+fn denied(link: &Link, name: &str) -> Fault {
+    Fault::Lasting(format!(
+        "give Pointsman's user Write on the transactional id {name:?} on {}",
+        link.target.cluster.name
+    ))
+}
+
+/// Each writer holds one fetch at a time.
+pub(super) async fn write(
+    link: &Arc<Link>,
+    tails: &Arc<[Tail]>,
+    registered: &[ReplayedTransaction],
+) -> Result<(), Fault> {
+    let transactions = Arc::new(Transactions::from_iter(
+        registered.iter().map(|open| (open.source.producer.0, open.clone())),
+    ));
+    let mut writers = JoinSet::new();
+    for first in 0..REPLAY_WRITERS.min(tails.len()) {
+        let (link, tails, transactions) = (link.clone(), tails.clone(), transactions.clone());
+        writers.spawn(Box::pin(async move {
+            let mut brokers = [&link.source, &link.target].map(Brokers::new);
+            for tail in tails[first..].iter().step_by(REPLAY_WRITERS) {
+                write_tail(&link, &mut brokers, tail, &transactions).await?;
+            }
+            Ok::<(), Fault>(())
+        }));
+    }
+    while let Some(ended) = writers.join_next().await {
+        ended.map_err(|error| Fault::Lasting(error.to_string()))??;
+    }
+    Ok(())
+}
+
+async fn write_tail(
+    link: &Link,
+    [source, target]: &mut [Brokers; 2],
+    tail: &Tail,
+    transactions: &Transactions,
+) -> Result<(), Fault> {
+    let (log, mut cursor, mut rest) = (&tail.log, tail.cursor, tail.offsets.clone());
+    while !rest.is_empty() {
+        let fetched = source.read_on(log, rest.start, false).await?;
+        if let Some((synchronous, _)) = link.synchronous.as_ref().filter(|_| link.covers(&log.0)) {
+            // The fence has cut off the answers that waited for these records.
+            synchronous.recent.note((synchronous.term, log), link.log(log).open(), &fetched, link.now());
+        }
+        let alias = |id| Some(transactions.get(&id)?.target.producer);
+        let batches = tail.unstable.pack((&fetched, rest.clone()), (&mut cursor, tail.batch_bytes), alias)?;
+        if batches.is_empty() {
+            return Err(link.source.transient("its records cannot be read"));
+        }
+        link.activity().note_sent(&log.0, log.1, cursor.offset);
+        for window in batches.chunks(REPLAY_WINDOW) {
+            send(link, target, (log, window), transactions).await?;
+        }
+        rest.start = tail.offsets.start + cursor.offset - tail.cursor.offset;
+    }
+    Ok(())
+}
+
+/// The first error ends the replay, so the batches behind it may land anywhere.
+async fn send(
+    link: &Link,
+    target: &mut Brokers,
+    (log, batches): (&Log, &[ReplayedBatch]),
+    transactions: &Transactions,
+) -> Result<(), Fault> {
+    let name = |batch: &ReplayedBatch| Some(&*transactions.get(&batch.producer?)?.name);
+    let requests = Vec::from_iter(batches.iter().map(|batch| (name(batch), batch.bytes.clone())));
+    let (side, connection) = target.connection(link.target.leader(log)?).await?;
+    let _writing = link.begin_write().await;
+    let answers = side.ask(connection.produce_each(log, &requests, ACKS_MS)).await?;
+    for (batch, mut answer) in batches.iter().zip(answers) {
+        if side.part(answer.remove(log))? != batch.offset {
+            return Err(side.transient("a batch has got another offset than expected"));
+        }
+    }
+    Ok(())
+}
+
+/// An election or a deletion may have taken a part of a tail.
+pub(super) async fn check_whole(target: &mut Brokers, tails: &[Tail]) -> Result<(), Fault> {
+    let found = target.offsets(&Vec::from_iter(tails.iter().map(|tail| tail.log.clone()))).await;
+    let is_whole = |Tail { log, cursor, offsets, .. }: &Tail| {
+        found.get(log).is_some_and(|found| {
+            found.start <= cursor.offset && found.end - cursor.offset == offsets.end - offsets.start
+        })
+    };
+    tails
+        .iter()
+        .all(is_whole)
+        .then_some(())
+        .ok_or_else(|| target.side.transient("a log has changed meanwhile"))
+}

@@ -1,0 +1,102 @@
+//! What is stored of a replay, which takes open transactions to another cluster (`docs/decisions/0052-replay.md`).
+
+use super::{ClusterId, Log, Places, synchronous::Partition};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+/// By topic and partition: the numbers from the last stable offset to the end of the log.
+pub type ReplayedTails = BTreeMap<Arc<str>, BTreeMap<i32, Range<i64>>>;
+
+/// The replay of one switch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replay {
+    /// The term that the switch ends.
+    pub term: u32,
+    /// The cluster of that term.
+    pub from: ClusterId,
+    /// The target of the switch.
+    pub to: ClusterId,
+    /// What the target gets behind its copy.
+    pub tails: ReplayedTails,
+    /// The transactions that are open on both.
+    pub transactions: Vec<ReplayedTransaction>,
+}
+
+/// A chain stores one replay of each stage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplayStage {
+    /// The target may have any part of it, and the source's transactions count.
+    Begun,
+    /// The target has all of it, and has become active.
+    Accepted,
+}
+
+/// A transaction of a [`Replay`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayedTransaction {
+    /// Its `transactional.id`.
+    pub name: Arc<str>,
+    /// The producer id and epoch that its client has.
+    pub client: (i64, i16),
+    /// Its `transaction.timeout.ms`.
+    pub timeout_ms: i32,
+    /// When it times out on the target, in Unix time.
+    pub until_ms: u64,
+    /// On the source.
+    pub source: Alias,
+    /// On the target.
+    pub target: Alias,
+}
+
+/// A client's producer as one cluster knows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Alias {
+    /// Its id and epoch there.
+    pub producer: (i64, i16),
+    /// The client's sequence number that is 0 there, ordered by partition.
+    pub begun: Vec<(Partition, i32)>,
+}
+
+impl Alias {
+    /// The entry of [`Self::begun`] for a partition.
+    pub fn begun_in(&self, partition: &Partition) -> Option<i32> {
+        self.begun.binary_search_by(|(known, _)| known.cmp(partition)).ok().map(|at| self.begun[at].1)
+    }
+}
+
+impl ReplayStage {
+    pub(super) fn key(self) -> &'static str {
+        match self {
+            Self::Begun => ":begun",
+            Self::Accepted => ":accepted",
+        }
+    }
+}
+
+impl Places {
+    /// The places of a source, on which the replayed numbers end at this offset. Markers and direct writes follow there as a foreign tail,
+    /// whose tag names the last number.
+    pub(super) fn hiding_replayed(&self, numbers: &Range<i64>, offset: i64) -> Self {
+        self.with_foreign_tail(numbers.start, offset, numbers.end)
+    }
+}
+
+impl Log {
+    /// The number of an offset that the source of a replay has hidden, or of the next one. Commits without a stamp name such offsets.
+    pub(super) fn replayed_number(&self, source: ClusterId, offset: i64) -> Option<i64> {
+        let places = self.places(source)?;
+        let (tail, _) = places.foreign_tail()?;
+        let rest = self.rest_from(tail.first, |_| 0);
+        let numbers = tail.first..rest.number(rest.end);
+        let is_replayed = places.hiding_replayed(&numbers, tail.real).open() == Some(tail);
+        let number = numbers.end.saturating_sub(tail.real.saturating_sub(offset).max(0));
+        (is_replayed && number >= numbers.start).then_some(number)
+    }
+
+    /// The number of a last stable offset before the open span, where a replayed transaction begins.
+    pub(crate) fn replayed_stable(&self, offset: i64) -> Option<i64> {
+        let [.., last, open] = self.spans() else { return None };
+        ((last.cluster, last.end) == (open.cluster, open.real) && (last.real..last.end).contains(&offset))
+            .then(|| last.number(offset))
+    }
+}

@@ -1,0 +1,140 @@
+//! Producers whose open transaction goes on in another term, after a [replay](crate::log::Replay).
+//!
+//! Their aliases come from the stored state, so they hold on every instance and over a restart. The coordinator fences zombies.
+
+use super::{Holders, Identity, Open, Renewal, Table};
+use crate::{
+    Now,
+    log::{Alias, ReplayStage, ReplayedTransaction},
+    producers::producer_ids::ProducerIds,
+};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+
+/// By the producer id that the client has: its epoch, and its alias in one term.
+pub(super) type Aliases = HashMap<i64, (i16, Alias)>;
+
+/// A transaction that a replay could take along.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenTransaction {
+    /// Its `transactional.id`.
+    pub name: Arc<str>,
+    /// Its producer, as the client knows it.
+    pub client: Identity,
+    /// The same on its cluster.
+    pub alias: Alias,
+}
+
+impl Holders {
+    /// The open transactions of a term, without those whose commit may have reached the coordinator.
+    pub fn resumable(&self, ids: ProducerIds, now: Now) -> Vec<OpenTransaction> {
+        let (table, term) = (self.table(), ids.term());
+        let open = table.producers.iter().filter(|(_, holder)| {
+            holder.open.is_some_and(|open| open.term == term && now < open.until) && !holder.is_committing
+        });
+        let mut all = Vec::from_iter(open.filter(|_| !table.is_partial()).map(|(id, holder)| {
+            let client = Identity { id: *id, epoch: holder.epoch };
+            let mut begun =
+                BTreeMap::from_iter(table.alias(*id, term).iter().flat_map(|(_, alias)| alias.begun.clone()));
+            if matches!(holder.renewal, Renewal::Done(known, _) if known == term) {
+                begun.extend(holder.begun.clone());
+            }
+            let there = table.upstream(client, ids);
+            let alias = Alias { producer: (there.id, there.epoch), begun: Vec::from_iter(begun) };
+            OpenTransaction { name: holder.name.clone(), client, alias }
+        }));
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all
+    }
+
+    /// Whether [`Self::resume`] was called for this term.
+    pub(crate) fn has_resumed(&self, term: i64) -> bool {
+        self.table().aliases.contains_key(&term)
+    }
+
+    /// A term begins, in which the transactions of a replay of this stage go on.
+    pub(crate) fn resume(&self, term: i64, (stage, all): (ReplayStage, Vec<ReplayedTransaction>), now: Now) {
+        let (mut table, mut aliases) = (self.table(), Aliases::new());
+        for ReplayedTransaction { client, source, target, .. } in all {
+            // A renewal counts from 0 in each further partition. The source would take that for a resent batch.
+            let (renewal, alias) = match stage {
+                ReplayStage::Accepted => (Renewal::Done(term, target.producer.into()), target),
+                ReplayStage::Begun => (Renewal::None, source),
+            };
+            aliases.insert(client.0, (client.1, alias));
+            table.move_open(client.into(), (term, renewal), now);
+        }
+        table.aliases.retain(|known, _| ProducerIds::chain_of(*known) != ProducerIds::chain_of(term));
+        table.aliases.insert(term, aliases);
+    }
+}
+
+impl Table {
+    /// A producer whose topics have migrated needs a renewal.
+    pub(super) fn alias(&self, producer: i64, term: i64) -> Option<&(i16, Alias)> {
+        let found = self.aliases.get(&term)?.get(&producer)?;
+        self.producers.get(&producer).is_none_or(|holder| holder.moved_to.is_none()).then_some(found)
+    }
+
+    /// How the cluster of a term knows a producer.
+    pub(super) fn upstream(&self, client: Identity, ids: ProducerIds) -> Identity {
+        let own = Identity { id: ids.upstream(client.id), ..client };
+        self.here(client.id, ids.term()).map_or(own, |renewed| renewed.here)
+    }
+
+    fn move_open(&mut self, client: Identity, (term, renewal): (i64, Renewal), now: Now) {
+        let is_behind =
+            |open: Open| open.term != term && ProducerIds::chain_of(open.term) == ProducerIds::chain_of(term);
+        let Some(holder) = self.holder(client).filter(|holder| holder.open.is_some_and(is_behind)) else {
+            return;
+        };
+        holder.open = Some(Open { term, until: now + holder.timeout });
+        let had_moved = holder.moved_to.take().is_some();
+        let freed = holder.set_renewal(renewal);
+        holder.count_resumption(term);
+        self.bytes -= freed;
+        self.moved -= usize::from(had_moved);
+        self.announce_with(client.id, &[], &[]);
+    }
+}
+
+impl From<(i64, i16)> for Identity {
+    fn from((id, epoch): (i64, i16)) -> Self {
+        Self { id, epoch }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sequence_numbers_begin_anew_on_the_target_and_go_on_on_the_source() {
+        for (stage, expected) in
+            [(ReplayStage::Accepted, [(70, 2), (70, 0)]), (ReplayStage::Begun, [(7, 9), (7, 9)])]
+        {
+            let (holders, client, topic) = (Holders::default(), (7, 0), Arc::<str>::from("a"));
+            holders.holds("sink", client.into(), Now::from_secs(60), Now::ZERO);
+            holders.opened(client.into(), 0, Now::ZERO);
+            let source = Alias { producer: client, begun: Vec::new() };
+            let target = Alias { producer: (70, 0), begun: vec![((topic.clone(), 0), 7)] };
+            let open = ReplayedTransaction {
+                name: "sink".into(),
+                client,
+                timeout_ms: 0,
+                until_ms: 0,
+                source,
+                target,
+            };
+
+            holders.resume(2, (stage, vec![open]), Now::ZERO);
+
+            let sent =
+                [0, 1].map(|index| holders.batch(client.into(), 9, false, (&topic, index), 2).unwrap());
+            assert_eq!(sent.map(|(there, sequence)| (there.id, sequence)), expected);
+            assert_eq!(holders.open_in(7), Some(2));
+        }
+    }
+}
