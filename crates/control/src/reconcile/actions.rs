@@ -53,7 +53,7 @@ impl Reconciler {
         }
         let was_unsettled =
             self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
-        let forms = !self.groups_to_form(at, 1).is_empty();
+        let forms = !self.groups_to_form(at, 1).is_empty() || self.awaits_rebalance(at);
         let can_store = self.store_fault(&self.chains[at]).is_none();
         let chain = &mut self.chains[at];
         chain.machine.set_forms(forms);

@@ -6,6 +6,8 @@ use std::{ops::RangeInclusive, time::Duration};
 pub const FORM_DELAYS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(5);
 /// Longest wait of a switch for its placeholders.
 pub const FORM_WAIT: Duration = Duration::from_secs(8);
+/// How long a new member of a group delays a switch: the others learn of it with their next heartbeat, within 3 s by default.
+pub const REBALANCE_WAIT: Duration = Duration::from_secs(4);
 /// Groups that are formed for one switch. Each takes a connection to both clusters.
 pub const PLACEHOLDERS: usize = 200;
 /// How long a placeholder waits for the first member after the switch: three heartbeats of 3 s, and `REJOIN_DELAY`.

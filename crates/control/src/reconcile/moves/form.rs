@@ -1,7 +1,7 @@
 //! The first step of a planned switch: [placeholders](crate::jobs::placeholders) form the chain's groups on its target.
 
 use super::super::reconciler::Reconciler;
-use crate::jobs::placeholders::Placeholders;
+use crate::jobs::placeholders::{Forming, Placeholders};
 use pointsman_core::{
     failover::Input,
     limits::{PLACEHOLDER_PATIENCE, PLACEHOLDERS},
@@ -9,6 +9,13 @@ use pointsman_core::{
 use std::sync::Arc;
 
 impl Reconciler {
+    /// Whether a switch has to wait for a rebalance first, because its group would read records twice.
+    pub(in super::super) fn awaits_rebalance(&self, at: usize) -> bool {
+        let chain = &self.chains[at];
+        let active = chain.machine.active().filter(|_| chain.wants_copies());
+        active.is_some_and(|active| chain.handover.members.has_newcomer(active, self.around.clock.now()))
+    }
+
     /// At most so many of the groups that a switch would form.
     pub(in super::super) fn groups_to_form(&self, at: usize, most: usize) -> Vec<Box<str>> {
         let chain = &self.chains[at];
@@ -38,9 +45,13 @@ impl Reconciler {
             }
             return;
         };
-        let is_formed = match &logs.forming {
-            Some(forming) => forming.is_formed(),
-            None => self.start_placeholders(at, &to, self.groups_to_form(at, PLACEHOLDERS)).is_none(),
+        let is_formed = match logs.forming.as_ref().map(Forming::is_formed) {
+            _ if self.awaits_rebalance(at) => false,
+            Some(is_formed) => is_formed,
+            None => {
+                let groups = self.groups_to_form(at, PLACEHOLDERS);
+                groups.is_empty() || self.start_placeholders(at, &to, groups).is_none()
+            }
         };
         if is_formed {
             self.step(at, Input::GroupsFormed);

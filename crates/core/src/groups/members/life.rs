@@ -33,6 +33,8 @@ pub(super) struct Member {
     pub(super) id: String,
     /// Generation of the switch that made the cluster active when the member joined.
     pub(super) since: u64,
+    /// When it was last known to join, through any instance.
+    pub(super) joined_at: Option<Now>,
     standing: Standing,
     /// It has to join again although its cluster was not left.
     is_recalled: bool,
@@ -110,7 +112,7 @@ impl Member {
         };
         let owns = if let Join::Heartbeat { owns, .. } = join { owns } else { Some(true) };
         let owns = owns.unwrap_or(before.is_none_or(Self::owns));
-        Self { owns, last_seen: now, ..Self::of_other_instance(id, since, standing) }
+        Self { owns, last_seen: now, joined_at: Some(now), ..Self::of_other_instance(id, since, standing) }
     }
 
     /// It has joined through another instance of the fleet, which waits for its partitions.
@@ -123,6 +125,7 @@ impl Member {
             is_reset: false,
             owns: false,
             last_seen: Now::ZERO,
+            joined_at: None,
         }
     }
 

@@ -4,7 +4,7 @@
 //! no cluster. A member stays in it while switches interrupt its joins, although its id is removed as stale meanwhile.
 
 use super::{Members, Table, without_cluster};
-use crate::{fleet::facts::Fact, limits};
+use crate::{Now, fleet::facts::Fact, limits};
 use std::sync::Arc;
 
 /// A completed join phase: the generation of the switch, then that of the group.
@@ -156,6 +156,23 @@ impl Table {
 }
 
 impl Members {
+    /// Whether a new member of some group waits for others to give up their partitions. Another cluster would give it those at once.
+    pub fn has_newcomer(&self, cluster: &Arc<str>, now: Now) -> bool {
+        let table = self.table();
+        let left = table.left(cluster);
+        table.groups.iter().filter(|((on, _), _)| on == cluster).any(|((_, name), group)| {
+            let mut present = group
+                .members
+                .iter()
+                .filter(|member| member.heartbeat_api().is_none() && !member.is_stale(left));
+            let mut recent = present
+                .clone()
+                .filter(|member| member.joined_at.is_some_and(|at| now < at + limits::REBALANCE_WAIT));
+            recent.any(|member| table.owner(name, &member.id).is_none())
+                && present.any(|member| table.owner(name, &member.id).is_some())
+        })
+    }
+
     /// A cluster has accepted a JoinGroup.
     pub(crate) fn note_round(&self, cluster: &Arc<str>, group: &str, id: &str, round: Round) {
         self.table().add_owner(group, Owner::new(cluster, id, round));

@@ -96,6 +96,7 @@ impl Members {
                 let known = of_group.members.iter_mut().find(|m| *m.id == **id && m.since == since);
                 if let Some(member) = known {
                     member.confirm(Standing::joined_by(api));
+                    member.joined_at = Some(now);
                 }
             }
             _ => of_group.members.retain(|m| *m.id != **id),

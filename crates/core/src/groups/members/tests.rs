@@ -133,3 +133,17 @@ fn a_member_that_joined_first_and_still_asks_is_kept_although_ever_new_ones_join
     }
     assert_eq!(members.place(&a, "g", "0"), Place::Unknown);
 }
+
+#[test]
+fn a_newcomer_counts_while_others_own_partitions_and_until_its_round_or_the_limit() {
+    let (members, a) = (Members::default(), Arc::<str>::from("a"));
+    members.joined(&a, "g", "first", 1, Join::WithoutId);
+    assert!(!members.has_newcomer(&a, Now::ZERO));
+    members.note_round(&a, "g", "first", (1, 1));
+
+    members.joined(&a, "g", "second", 1, Join::WithoutId);
+
+    assert_eq!([Now::ZERO, limits::REBALANCE_WAIT].map(|now| members.has_newcomer(&a, now)), [true, false]);
+    members.note_round(&a, "g", "second", (1, 2));
+    assert!(!members.has_newcomer(&a, Now::ZERO));
+}
