@@ -289,7 +289,7 @@ fn world(usual: Setup) -> Setup {
 }
 
 fn long_transactions(usual: Setup) -> Setup {
-    Setup { has_transactions: true, has_long_transactions: true, ..world(usual) }
+    Setup { has_transactions: true, has_long_transactions: true, prefix: "", ..world(usual) }
 }
 
 fn mesh(usual: Setup) -> Setup {

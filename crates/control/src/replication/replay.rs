@@ -58,7 +58,7 @@ pub(super) async fn run(
     let end = link.now() + patience;
     let work = async {
         let found = loop {
-            match Box::pin(source::find(link, &mut brokers, producers, &open)).await {
+            match Box::pin(source::find(link, &mut brokers, &open)).await {
                 Err(Fault::Transient(fault)) => why = fault,
                 outcome => break outcome?,
             }

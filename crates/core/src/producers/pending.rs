@@ -90,11 +90,6 @@ impl PendingOffsets {
         table.insert(key, all, bytes);
     }
 
-    /// Whether the open transaction of this producer is known to have offsets.
-    pub fn has(&self, producer: Identity) -> bool {
-        self.table().peek(&(producer.id, producer.epoch)).is_some()
-    }
-
     /// The transaction of this producer has ended.
     pub(crate) fn take(&self, producer: Identity) -> Vec<Pending> {
         self.announce(producer, None);

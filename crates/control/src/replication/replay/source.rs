@@ -1,6 +1,5 @@
 //! What the active cluster has of the open transactions.
 
-use super::Producers;
 use crate::{
     kafka::{Log, admin::transactions::Ongoing},
     replication::{
@@ -35,7 +34,7 @@ pub(super) struct Tail {
 pub(super) async fn find(
     link: &Link,
     source: &mut Brokers,
-    producers: &Producers,
+
     open: &[OpenTransaction],
 ) -> Result<Found, Fault> {
     let (mut transactions, mut tails) = (Vec::new(), Vec::new());
@@ -47,7 +46,6 @@ pub(super) async fn find(
         let described = if is_informed { describe(source, open).await? } else { None };
         let why = match described {
             None => "the cluster does not show it as open with all its partitions",
-            Some(_) if producers.commits.offsets.has(open.client) => "it has group offsets",
             Some(ongoing) if ongoing.partitions.iter().all(|log| is_copied(link, log)) => {
                 transactions.push((open.clone(), ongoing));
                 continue;
