@@ -93,10 +93,14 @@ pub(super) async fn caught_up(
                 why = format!("the standby has lost records of partition {index} of topic {topic}");
                 sleep(RETRY).await;
             } else if first_behind(&link, tails).is_none() {
-                return;
+                return true;
             }
             while let Some(behind) = first_behind(&link, tails) {
                 why = behind;
+                if let Some(topic) = replaced_copy(&link) {
+                    why = format!("the standby has lost its copy of topic {topic}");
+                    return false;
+                }
                 sleep(CHECK_INTERVAL).await;
             }
         }
@@ -120,7 +124,9 @@ pub(super) async fn caught_up(
         timeout(patience / 2, deleted),
         timeout(ENDS_WAIT.max(patience / 2), copy_settings(&link))
     );
-    copied.map_err(|_| why)?;
+    if copied != Ok(true) {
+        return Err(why);
+    }
     if let Ok(Some(why)) = settings {
         return Err(why);
     }
@@ -144,6 +150,16 @@ fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
     copying
         .filter_map(|(log, partition)| Some((log.clone(), link.end_of_copy(log, Some(partition))?)))
         .collect()
+}
+
+/// A topic that the standby has deleted and got again. No fence can wait for that, because its new copy begins only afterwards.
+fn replaced_copy(link: &Link) -> Option<Arc<str>> {
+    let (view, standby) = (link.view(), link.target.id);
+    let [originals, copies] = [&link.source, &link.target].map(|side| side.cluster.topology.load());
+    let mut replaced =
+        originals.topics.keys().filter(|topic| view.topics.is_replaced(standby, topic, &copies));
+    let had_copy = |topic: &Arc<str>| (view.wants)(topic) && link.whole_place(&(topic.clone(), 0)).is_some();
+    replaced.find(|topic| had_copy(topic) && !view.topics.awaits_deletion(standby, topic)).cloned()
 }
 
 /// Only the machine can tell whether records that the standby has deleted had expired.
@@ -289,10 +305,14 @@ impl Standing {
                 partition.cursor.is_some() && partition.fault.is_none()
             }
         };
+        // With the stop of its predecessor, a copy that has begun anew would count as left out.
+        let is_outdated = partition.owner == Owner::Peer
+            && partition.fault.is_some()
+            && partition.has_new_places(log, link.target.id);
         let evidence = Evidence {
             stage: places.map_or(Stage::Absent, Places::stage),
-            needs_operator: partition.need().is_some(),
-            is_checked: is_checked && common.is_same_topic && end.is_some(),
+            needs_operator: partition.need().is_some() && !is_outdated,
+            is_checked: is_checked && !is_outdated && common.is_same_topic && end.is_some(),
             has_settings: common.unapplied.is_none()
                 && !partition.memory.needs_audit
                 && common.now >= partition.doubted_until,

@@ -438,6 +438,7 @@ impl Link {
     /// Another instance cannot copy a partition. It repeats that after each attempt.
     pub(super) fn note_stop(&self, log: &Log, why: &str) {
         if let Some(of) = self.partitions().get_mut(log).filter(|of| of.owner == Owner::Peer) {
+            of.follow(&self.log(log), self.target.id);
             (of.fault, of.due) = (Some(Fault::Lasting(why.into())), self.now() + RETRY_STOPPED * 3 / 2);
             self.has_stopped.store(true, Ordering::Relaxed);
         }

@@ -130,6 +130,7 @@ fn assign(link: &Link, view: &View, log: &Log, partition: &mut Partition) {
     } else if partition.fault.is_some() && partition.has_new_places(&link.log(log), link.target.id) {
         // That is what it has waited for. After a long pause, retention could have overtaken the new place too.
         partition.follow(&link.log(log), link.target.id);
+        partition.fault.take_if(|_| owner == Owner::Peer);
         (partition.due, partition.failures) = (Now::ZERO, 0);
     } else if matches!(partition.fault, Some(Fault::Transient(_)))
         && link.source.leader_epoch(log) > partition.tried_epoch

@@ -143,7 +143,7 @@ impl Reconciler {
                     Err(why) => {
                         tracing::error!(
                             virtual_cluster = id.name(),
-                            "the switch was cancelled after {patience:?}: {why}; switch again when the copy has caught up"
+                            "the switch was cancelled: {why}; switch again when the copy has caught up"
                         );
                         outcome(false, id)
                     }
