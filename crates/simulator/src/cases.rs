@@ -28,9 +28,21 @@ const REPLICATE: Step = Step::of(Event::Replicate);
 const EXPIRE: Step = change(Change::Retention(At::Active, SHORT));
 const RESTART: Fault = Fault::Restart { instance: 0, down: Duration::ZERO };
 const CUT: Fault = Fault::Cut { percent: 100 };
+const JOINS_AND_SWITCHES: &[Step] = &[
+    JOIN.pause(170),
+    JOIN.pause(170),
+    JOIN.pause(170),
+    JOIN,
+    SWITCH.pause(100),
+    SWITCH.pause(200),
+    SWITCH.pause(300),
+    SWITCH.pause(400),
+    SWITCH,
+];
 
 /// Coincidences that drawn steps seldom have. Each has to pass.
 const RARE: &[Case] = &[
+    case("switch-while-members-join", plain, JOINS_AND_SWITCHES),
     case("destroyed-for-good", plain, &[DESTROY]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
@@ -231,18 +243,8 @@ const FAILING: &[Case] = &[
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
     case(
         "switch-during-a-rebalance",
-        plain,
-        &[
-            JOIN.pause(170),
-            JOIN.pause(170),
-            JOIN.pause(170),
-            JOIN,
-            SWITCH.pause(100),
-            SWITCH.pause(200),
-            SWITCH.pause(300),
-            SWITCH.pause(400),
-            SWITCH,
-        ],
+        |usual| Setup { is_replicated: false, ..plain(usual) },
+        JOINS_AND_SWITCHES,
     ),
     case(
         "switch-points-fail-over-and-back",

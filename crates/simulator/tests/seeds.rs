@@ -75,6 +75,7 @@ fn rare_coincidences_have_no_violation() {
         "drain-after-cut-connections",
         "write-after-a-switch",
         "restart-during-a-switch",
+        "switch-while-members-join",
         "former-chain-is-destroyed-twice",
         "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
