@@ -132,8 +132,8 @@ fn no_change_on_the_clusters_has_a_violation() {
         simulate(&format!("--case {case} --seeds 0..4"));
     }
     simulate("--seeds 5000000..5000008");
-    // A new member at a switch, the stop of a former copy on a third instance, and a copy that is created again in a fence.
-    for day in ["5000140", "5000301", "11 --case failback-right-after-a-deleted-copy"] {
+    // Two members that join at a switch, the stop of a former copy on a third instance, and a copy that is created again in a fence.
+    for day in ["5000140", "5001340", "5000301", "11 --case failback-right-after-a-deleted-copy"] {
         simulate(&format!("--seed {day}"));
     }
 }

@@ -8,6 +8,7 @@ use crate::{
 use pointsman_core::limits::REJOIN_DELAY;
 use pointsman_wire::value::Struct;
 
+const JOIN_GROUP: i16 = 11;
 const HEARTBEAT: i16 = 12;
 const REBALANCE_IN_PROGRESS: i16 = 27;
 
@@ -38,6 +39,19 @@ fn after_a_planned_switch_a_member_has_time_to_validate_before_it_is_asked_to_jo
     send_heartbeat(&mut world);
     assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS, "later heartbeats do not wait");
     assert_eq!((world.rejoin(150), world.position()), (0, 150));
+}
+
+#[test]
+fn a_member_that_joins_again_by_itself_waits_as_long_as_the_others() {
+    let mut world = World::new();
+    world.switch(SPANS, |_| {});
+    let body = Struct::new().with("GroupId", "g").with("MemberId", &*world.member);
+
+    world.rig.ask(JOIN_GROUP, 5, &body.with("ProtocolType", "consumer"));
+
+    assert!(world.rig.replies().is_empty() && world.rig.sent().is_empty());
+    world.rig.wait(REJOIN_DELAY);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), UNKNOWN_MEMBER_ID);
 }
 
 #[test]

@@ -210,7 +210,7 @@ impl World {
         loop {
             let sent = self.rig.sent();
             if sent.is_empty() {
-                if key == HEARTBEAT && self.rig.session.deadline().is_some() {
+                if matches!(key, HEARTBEAT | JOIN_GROUP) && self.rig.session.deadline().is_some() {
                     self.rig.wait(REJOIN_DELAY);
                 }
                 return self.rig.reply();

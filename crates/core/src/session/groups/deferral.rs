@@ -6,6 +6,8 @@
 //!
 //! The time is fixed, because nothing links a member to the connections on which it fetches, and these may lead to other instances. The
 //! answer is held and not replaced: a member that missed a heartbeat would join after the others.
+//!
+//! A member that joins again by itself waits as long. It would otherwise get the partitions of those that have not yet committed.
 
 use crate::{
     Now,
@@ -16,14 +18,16 @@ use crate::{
 use pointsman_wire::ApiKey;
 
 impl Session {
-    /// Holds Pointsman's own answer to a heartbeat until [`REJOIN_DELAY`] after the switch, if the member can still commit.
+    /// Holds Pointsman's own answer to a heartbeat or a JoinGroup until [`REJOIN_DELAY`] after the switch, if the member can still commit.
     pub(crate) fn defer_rejoin(&mut self, id: ExchangeId, now: Now) {
         self.defer(id, self.rejoin_time(id, now));
     }
 
     /// Until when the answer to a request is held.
     pub(crate) fn rejoin_time(&self, id: ExchangeId, now: Now) -> Option<Now> {
-        let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::HEARTBEAT)?;
+        let exchange = self
+            .exchange_of(id)
+            .filter(|exchange| matches!(exchange.rule.key, ApiKey::HEARTBEAT | ApiKey::JOIN_GROUP))?;
         let (group, member) = exchange.scan.keys.first().zip(exchange.scan.member.as_deref())?;
         let waits = !self.validates_nothing(id) && self.may_commit(group, member);
         waits.then(|| self.members().switched_at(now) + REJOIN_DELAY).filter(|until| now < *until)
