@@ -3,7 +3,7 @@
 use crate::{
     kafka::CallError,
     state::{
-        State,
+        State, Ticket,
         amendment::{self, Amender},
         chain_id::ChainId,
         copies::{Partition, topic},
@@ -16,7 +16,7 @@ use crate::{
 use pointsman_core::{
     cluster::Cluster,
     config::{Address, ClusterConfig},
-    limits::{COPY_TIMEOUT, MAX_STATE},
+    limits::{COPY_TIMEOUT, LOGS_WAIT, MAX_STATE},
     observe::status::CopyFault,
     support::error,
 };
@@ -60,6 +60,8 @@ pub(crate) struct Copies {
     version: Option<u64>,
     /// The number of beginnings of groups in the newest state.
     beginnings: u64,
+    /// The next copy waits for this write of the store. A start that finds a copy ahead of the store distrusts both, and offsets jump.
+    pub(super) after: Option<Ticket>,
     writers: BTreeMap<Arc<str>, (watch::Sender<Wanted>, watch::Receiver<Progress>)>,
 }
 
@@ -69,6 +71,7 @@ struct Wanted {
     /// `None`: the cluster is left out.
     state: Option<Arc<State>>,
     servers: Vec<Address>,
+    after: Option<Ticket>,
 }
 
 #[derive(Debug, Default)]
@@ -152,7 +155,7 @@ impl Copies {
                 (wanted, progress)
             });
             let (state, servers) = (is_live.then(|| part.clone()), bootstrap.clone());
-            wanted.send_replace(Wanted { number: self.number, state, servers });
+            wanted.send_replace(Wanted { number: self.number, state, servers, after: self.after.clone() });
         }
     }
 }
@@ -221,7 +224,11 @@ impl Writer {
     async fn run(mut self, mut states: watch::Receiver<Wanted>) {
         let mut failures = 0_u32;
         loop {
-            let Wanted { number, state, servers } = states.borrow_and_update().clone();
+            let Wanted { number, state, servers, after } = states.borrow_and_update().clone();
+            if let Some(ticket) = after {
+                // If the store fails, the copy is all that remains.
+                let _ = timeout(LOGS_WAIT / 2, ticket.stored()).await;
+            }
             let written = match state {
                 Some(state) => self.write(state, &servers).await,
                 None => Ok(None),

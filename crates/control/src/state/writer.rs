@@ -77,6 +77,11 @@ impl Writer {
         Ticket { number: self.wanted.borrow().0, stored: self.stored.clone() }
     }
 
+    /// The ticket that the next state will get.
+    pub fn next_ticket(&self) -> Ticket {
+        Ticket { number: self.wanted.borrow().0 + 1, stored: self.stored.clone() }
+    }
+
     /// Why the state cannot be stored now.
     pub fn fault(&self) -> Option<String> {
         self.fault.borrow().clone()

@@ -87,6 +87,8 @@ impl Reconciler {
             if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step && !migrates) {
                 continue;
             }
+            let is_urgent = self.fleet.is_some() || migrates || logs.is_switching();
+            logs.copies.after = (!is_urgent).then(|| self.writer.next_ticket());
             let live = saved.and_then(|saved| saved.clusters.as_ref());
             let gets_copy = |cluster: &ClusterMonitor| {
                 let is_replica = is_replicated && cluster.health.verdict().standing != Standing::Lost;
