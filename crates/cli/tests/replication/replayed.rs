@@ -1,5 +1,7 @@
 //! Transactions that are open at a planned switch go on on its target.
 
+mod flink;
+mod journal;
 mod producer;
 
 use super::{client::*, world::*};

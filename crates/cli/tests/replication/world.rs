@@ -251,6 +251,11 @@ impl World {
         until_eq(|| self.instance().log().contains(words), &true);
     }
 
+    /// Of the last instance, for clients.
+    pub(super) fn address(&self) -> SocketAddr {
+        (host((self.instances.len() - 1).try_into().expect("few")), self.ports[0]).into()
+    }
+
     pub(super) fn status(&self) -> Value {
         self.instance().get("/v1/status").unwrap_or_default()
     }

@@ -44,6 +44,8 @@ pub(crate) enum Event {
     PassedBarrier(u64),
     /// As [`Self::Fenced`], and the target has the open transactions too.
     Replayed(ChainId, u64, Box<crate::replication::Replayed>),
+    /// The journal was replayed for the failover of this generation, or why not.
+    Recovered(ChainId, u64, Box<Result<crate::replication::Recovered, String>>),
     /// The cluster that the fence of this generation was meant for lacks records.
     Behind(ChainId, u64),
     /// How far consumers have read on the cluster that the switch of this generation has left.

@@ -93,6 +93,7 @@ impl Reconciler {
         let first = publish::snapshot(generation, &clusters, &virtual_clusters, &chains, &ours);
         first.note_copies();
         super::marks::observe(&first, &around.metrics, now);
+        first.resume_transactions(now);
         let (snapshots, receiver) = watch::channel(Arc::new(first));
         let writer = Writer::start(store, &around.tasks);
         let mut reconciler = Self {

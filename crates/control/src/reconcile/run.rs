@@ -153,6 +153,9 @@ impl Reconciler {
             Event::Stored(generation) => self.stored = self.stored.max(generation),
             Event::Passed(generation) => self.on_passed(generation),
             Event::PassedBarrier(generation) => self.on_passed_barrier(generation),
+            Event::Recovered(id, since, outcome) => {
+                self.with_chain(&id, |this, at| this.on_recovered(at, since, *outcome));
+            }
             Event::Replayed(id, generation, replayed) => {
                 self.with_chain(&id, |this, at| this.on_replayed(at, generation, *replayed));
             }

@@ -215,7 +215,7 @@ impl Follower {
             return link.commits_due.notify_one();
         }
         link.commits_copied.send_replace(Some(begun));
-        if let Some(journal) = link.around.journal.as_ref().filter(|_| begun >= self.pass.share_at) {
+        if let Some(journal) = link.around.facts.as_ref().filter(|_| begun >= self.pass.share_at) {
             journal.note(Fact::CommitsCopied(link.target.id.0, link.now().saturating_sub(begun).as_secs()));
             self.pass.share_at = begun + SHARE_INTERVAL;
         }

@@ -147,7 +147,7 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
             Some(Ok(end)) if is_cut(end) && !link.view().share.leads => {
                 let fact =
                     Fact::Cut((link.source.id.0, key.0.clone(), key.1), log.open().first, epochs.wanted);
-                link.around.journal.iter().for_each(|journal| journal.note(fact.clone()));
+                link.around.facts.iter().for_each(|journal| journal.note(fact.clone()));
             }
             Some(Ok(end)) if is_cut(end) => cuts.extend(confirm(link, brokers, (key, log), end).await),
             Some(Ok(_)) => note(epochs.current),

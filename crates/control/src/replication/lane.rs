@@ -202,14 +202,16 @@ impl Lane {
     }
 
     async fn copy(&mut self) -> Result<(), Fault> {
-        let (begun, fetched) = (self.link.now(), self.fetch().await?);
+        let (begun, mut fetched) = (self.link.now(), self.fetch().await?);
         let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
         if !self.is_awaited() {
             self.link.pace(bytes).await;
         }
         self.note_transactions(&fetched);
         self.check();
-        if self.kind == Kind::Transactional && !self.stage(&fetched, begun).await {
+        if self.kind == Kind::Transactional && self.link.has_journal() {
+            self.await_journal(&mut fetched).await;
+        } else if self.kind == Kind::Transactional && !self.stage(&fetched, begun).await {
             return Ok(());
         }
         self.note_batches(&fetched)?;
@@ -251,6 +253,18 @@ impl Lane {
         let is_admitted = !self.is_awaited() || self.staging.admits(&self.link, &ends, begun).await;
         self.check();
         is_admitted
+    }
+
+    /// Leaves out the partitions with a transaction whose markers the journal lacks.
+    async fn await_journal(&mut self, fetched: &mut Vec<(Log, Fetched)>) {
+        let ends = fetched.iter().filter(|_| self.is_awaited()).filter_map(|(log, fetched)| {
+            let last = fetched.batches().ok()?.into_iter().rfind(|batch| batch.header.is_transactional())?;
+            Some((log.clone(), self.partitions.get(log)?.rest.number(last.end())))
+        });
+        let ends = Vec::from_iter(ends);
+        let lacking = self.link.journal.await_markers(&ends).await;
+        fetched.retain(|(log, _)| !lacking.contains(log));
+        self.check();
     }
 
     /// No rate holds back what answers wait for.
@@ -298,6 +312,9 @@ impl Lane {
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
                 Ok(fetched) if fetched.stable <= offset => {
+                    if fetched.stable < fetched.end && self.link.has_journal() {
+                        self.link.synchronous.iter().for_each(|(first, _)| first.transactional.add(&log.0));
+                    }
                     self.link.advance(&log, self.partitions[&log].cursor);
                     self.partitions[&log].mark(&self.link, &log);
                 }

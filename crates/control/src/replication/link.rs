@@ -80,7 +80,11 @@ pub(crate) struct Around {
     /// False for good once the permit of this instance has had a gap.
     pub(crate) has_permit: Box<dyn Fn() -> bool + Send + Sync>,
     /// Only in a fleet.
-    pub(crate) journal: Option<Arc<Journal>>,
+    pub(crate) facts: Option<Arc<Journal>>,
+    /// Where a standby has its journal of transactions.
+    pub(crate) journal_topic: Arc<str>,
+    /// Those of the present term.
+    pub(crate) producers: Option<super::Producers>,
     pub(crate) groups: Arc<Groups>,
     pub(crate) members: Arc<Members>,
     /// Two standbys may have the same late records, so only one delivers at a time.
@@ -146,6 +150,9 @@ pub(super) struct Link {
     pub(super) urgent_checks: AtomicU64,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
+    pub(super) journal: super::synchronous::journal::Shared,
+    /// It has ended with a write in flight.
+    pub(super) has_cut_write: AtomicBool,
     partitions: Mutex<BTreeMap<Log, Partition>>,
     /// Whether one of them has ever needed an operator.
     has_stopped: AtomicBool,
@@ -215,6 +222,8 @@ impl Link {
         Self {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
             started: around.clock.now(),
+            journal: Default::default(),
+            has_cut_write: false.into(),
             differed_ms: 0.into(),
             urgent_checks: 0.into(),
             has_stopped: false.into(),
@@ -256,6 +265,10 @@ impl Link {
     /// Whether a topic has synchronous replication.
     pub(super) fn covers(&self, topic: &str) -> bool {
         self.synchronous.as_ref().is_some_and(|(of, _)| of.covers(topic))
+    }
+
+    pub(super) fn has_journal(&self) -> bool {
+        self.synchronous.as_ref().is_some_and(|(first, _)| first.has_journal())
     }
 
     /// Whether such a topic has had a transaction.
@@ -430,8 +443,8 @@ impl Link {
 
     /// See [`Fact::CopyWaits`].
     pub(super) fn tell_fleet(&self, (topic, index): &Log, why: Option<&str>) {
-        if let Some(journal) = &self.around.journal {
-            journal.note(Fact::CopyWaits((self.target.id.0, topic.clone(), *index), why.map(Into::into)));
+        if let Some(facts) = &self.around.facts {
+            facts.note(Fact::CopyWaits((self.target.id.0, topic.clone(), *index), why.map(Into::into)));
         }
     }
 

@@ -47,6 +47,7 @@ pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Request, Side, View, Vote};
 pub(crate) use replay::{Producers, Replayed};
 pub(crate) use share::Share;
+pub(crate) use synchronous::journal::{Recovered, Recovery};
 
 use crate::{clock::Clock, kafka::Log};
 use link::Link;
@@ -103,6 +104,7 @@ impl Copier {
     /// Whether it copies between these two, and may still write.
     pub(crate) fn serves(&self, pair: &[Side; 2]) -> bool {
         (self.0.around.has_permit)()
+            && !self.0.writes.is_closed()
             && self.0.has_current_marks()
             && self.0.restart_at.get().is_none_or(|at| self.0.now() < *at)
             && self
@@ -139,6 +141,14 @@ impl Copier {
         (writes, ends::in_use(&link))
     }
 
+    /// Ends the copy before a [`Recovery`]. It still has to be [closed](Self::close).
+    pub(crate) fn stop(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (copier, patience) =
+            (Self(self.0.clone(), self.1.clone()), self.0.view().copy.synchronous.timeout);
+        self.0.writes.close();
+        async move { _ = copier.await_writes(patience.max(ENDS_WAIT)).await }
+    }
+
     /// Returns whether all were answered.
     async fn await_writes(&self, patience: Duration) -> bool {
         // A panic drops writes without their answers.
@@ -151,7 +161,7 @@ impl Copier {
             );
         }
         self.0.around.tasks.stop.cancel();
-        is_answered
+        !self.0.has_cut_write.fetch_or(!is_answered, Ordering::Relaxed) && is_answered
     }
 
     /// The leader has copied the commits of so many seconds ago to a standby.

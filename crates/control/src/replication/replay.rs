@@ -5,11 +5,15 @@
 mod source;
 mod target;
 
+pub(super) use source::shows_whole_transactions;
+pub(super) use target::{Transactions, denied, init, send};
+
 use super::{
     aborts,
     brokers::Brokers,
     link::{Change, Fault, Link, Owner, RETRY, Request},
     listing,
+    synchronous::journal::pending,
 };
 use crate::kafka::Log;
 use pointsman_core::{
@@ -114,6 +118,10 @@ async fn replay(
     let transactions = &replayed.replay.transactions;
     target::begin(link, &mut target, &found, transactions).await?;
     target::write(link, &found.tails, transactions).await?;
+    let offsets = transactions
+        .iter()
+        .filter_map(|open| Some((open.clone(), found.offsets.get(&open.source.producer)?.clone())));
+    Box::pin(pending::write(link.clone(), offsets.collect())).await?;
     others_caught_up().await.map_err(Fault::Transient)?;
     tokio::try_join!(
         source::check_unchanged(source, &found),

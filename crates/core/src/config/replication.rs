@@ -43,7 +43,10 @@ impl CopyConfig {
         (clusters.len() > 1 && self.synchronous.applies_to(clusters)).then(|| {
             let patterns = [&self.synchronous.topics, &self.exclude]
                 .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)));
-            pointsman_wire::crc::crc32c(serde_json::json!([patterns, clusters]).to_string().as_bytes())
+            let journal = if self.synchronous.journal { "journal" } else { "" };
+            pointsman_wire::crc::crc32c(
+                (serde_json::json!([patterns, clusters]).to_string() + journal).as_bytes(),
+            )
         })
     }
 }
@@ -147,6 +150,7 @@ impl SynchronousConfig {
         self.timeout =
             table.get("timeout").and_then(|of| of.duration(SYNC_TIMEOUTS, problems)).unwrap_or(SYNC_TIMEOUT);
         self.refuses = table.get("without_standby").and_then(|of| of.choice(&words, problems)) == Some(true);
+        self.journal = table.get("journal").and_then(|field| field.boolean(problems)) == Some(true);
         self.unclean_failover =
             table.get("unclean_failover").and_then(|of| of.boolean(problems)) == Some(true);
     }
@@ -162,4 +166,4 @@ fn read_exclude(field: &Field<'_>, problems: &mut Problems) -> Vec<TopicPattern>
 
 const COPY: Keys = Keys { known: &["rate", "exclude", "synchronous"], later: &[] };
 const SYNCHRONOUS: Keys =
-    Keys { known: &["topics", "timeout", "without_standby", "unclean_failover"], later: &[] };
+    Keys { known: &["topics", "timeout", "without_standby", "unclean_failover", "journal"], later: &[] };

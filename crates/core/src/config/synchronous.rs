@@ -19,6 +19,8 @@ pub struct SynchronousConfig {
     pub refuses: bool,
     /// Whether a standby that is not in sync may take over without `--force`.
     pub unclean_failover: bool,
+    /// Whether standbys have a journal of open transactions.
+    pub journal: bool,
 }
 
 impl Default for SynchronousConfig {
@@ -30,6 +32,7 @@ impl Default for SynchronousConfig {
             timeout: SYNC_TIMEOUT,
             refuses: false,
             unclean_failover: false,
+            journal: false,
         }
     }
 }
@@ -64,7 +67,8 @@ impl fmt::Display for SynchronousConfig {
             duration_text(self.timeout),
             if self.refuses { "refuse" } else { "continue" },
             self.unclean_failover
-        )
+        )?;
+        if self.journal { f.write_str(", journal true") } else { Ok(()) }
     }
 }
 

@@ -94,7 +94,7 @@ fn trusts_everybody(v: &VirtualClusterConfig) -> Option<String> {
 fn one_log(v: &VirtualClusterConfig) -> Option<String> {
     if v.has_copier() {
         return Some(format!(
-            "virtual_clusters.{}.positions: one_log, which replication implies, is not tested with Flink, does not cover \
+            "virtual_clusters.{}.positions: one_log, which replication implies, does not cover \
              share groups, and can be turned off only with all clients stopped; see the limits in docs/guide/replication.md",
             v.name
         ));

@@ -76,3 +76,11 @@ pub const REPLAY_BYTES: usize = 256 << 10;
 pub const REPLAY_WRITERS: usize = 8;
 /// Batches that each of them has in flight.
 pub const REPLAY_WINDOW: usize = 64;
+/// Bytes of batches in the journal of a standby. With more it is no longer in sync.
+pub const JOURNAL_BYTES: u64 = 4 << 30;
+/// Transactions that a journal describes at a time. With more the standby is no longer in sync.
+pub const JOURNAL_TRANSACTIONS: usize = 10_000;
+/// How long it keeps one that has ended. Its producer repeats a commit whose answer was lost.
+pub const JOURNAL_ENDED_MS: i64 = 30_000;
+/// How long it keeps one beyond its time-out. Coordinators look for such ones every 10 s.
+pub const JOURNAL_OVERDUE_MS: i64 = 60_000;

@@ -38,6 +38,7 @@ mod deletions;
 mod dropped;
 mod entry;
 mod invariants;
+pub mod journal;
 mod list;
 mod logs;
 mod migrate;

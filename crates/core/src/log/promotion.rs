@@ -73,8 +73,10 @@ impl ChainSwitch {
                 first = first.saturating_add(late.end - late.real);
             }
         }
+        let recovered =
+            tail.filter(|_| is_in_sync && self.in_sync.as_ref().is_some_and(|copy| copy.synchronous.journal));
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
-        if (is_in_sync && (is_new || settled.is_some())) || !Rule::Jump.holds() {
+        if (is_in_sync && (is_new || settled.is_some() || recovered.is_some())) || !Rule::Jump.holds() {
             first = shared.max(log.open().first);
         } else if (settled.is_none() || self.has_overdue_copies) && target.open().is_some() && first > shared
         {
@@ -92,7 +94,11 @@ impl ChainSwitch {
         spans.extend(log.spans().iter().filter(|span| span.cluster.is_foreign()));
         spans.sort_by_key(|span| span.first);
         spans.push(Span::open(first, self.to, real));
+        // Other clusters may have an outcome that the journal lacked, and no client is owed what follows.
+
+        let shared = recovered.map_or(shared, |tail| tail.start);
         for places in all.iter_mut().filter(|of| !of.spans.is_empty() && !of.cluster.is_foreign()) {
+            places.is_void |= recovered.is_some() && places.cluster == self.from;
             if places.diverged.is_none_or(|before| before > shared) {
                 places.is_void = is_in_sync && (places.diverged.is_none() || places.is_void);
             }

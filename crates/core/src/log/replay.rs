@@ -93,6 +93,12 @@ impl Log {
         (is_replayed && number >= numbers.start).then_some(number)
     }
 
+    /// Whether the offsets of the active cluster have adjacent numbers from this last stable offset on.
+    pub fn is_unbroken_from(&self, stable: i64) -> bool {
+        let open = self.open();
+        stable >= open.real || self.replayed_stable(stable) == Some(open.first - (open.real - stable))
+    }
+
     /// The number of a last stable offset before the open span, where a replayed transaction begins.
     pub(crate) fn replayed_stable(&self, offset: i64) -> Option<i64> {
         let [.., last, open] = self.spans() else { return None };

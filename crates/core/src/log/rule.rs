@@ -25,6 +25,12 @@ pub enum Rule {
     Eligibility,
     /// Offsets continue at a failover, and the tail of the lost cluster is discarded.
     Continuity,
+    /// With a journal, the acknowledgement of a transaction's batch waits too.
+    Flush,
+    /// The journal has the group offsets of open transactions.
+    Pending,
+    /// It has all markers of a transaction, or none.
+    Seal,
     /// A copied batch is recognised when it is resent.
     Resend,
     /// The copier follows its source, and reports what it lacks.
@@ -95,7 +101,7 @@ static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 42] = [
+    pub const ALL: [(&str, Self); 45] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -106,6 +112,9 @@ impl Rule {
         ("catch-up", Self::CatchUp),
         ("eligibility", Self::Eligibility),
         ("continuity", Self::Continuity),
+        ("flush", Self::Flush),
+        ("pending", Self::Pending),
+        ("seal", Self::Seal),
         ("resend", Self::Resend),
         ("progress", Self::Progress),
         ("stored-place", Self::StoredPlace),

@@ -279,7 +279,7 @@ impl Topics {
         }
     }
 
-    /// The term that a planned switch of a synchronous chain has just ended.
+    /// The term that a synchronous chain has just ended without discarding a commit.
     pub fn handed_over(&self) -> Option<u32> {
         self.ids.get(&HANDOVER)?.get("")?.parse().ok()
     }

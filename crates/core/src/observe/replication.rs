@@ -4,7 +4,7 @@ mod protection;
 mod standby;
 mod verification;
 
-pub use protection::{NOT_COVERED, Protection, SyncStandby};
+pub use protection::{NOT_COVERED, Protection, SyncStandby, not_covered};
 pub use standby::{Discarded, StandbyCopy, Standbys};
 pub use verification::{Finding, FindingKind, Verdict, Verification};
 

@@ -29,7 +29,7 @@ const TIMEOUTS: usize = 8 << 20;
 /// What an entry takes beside its id.
 const TIMEOUT_ENTRY: usize = 60;
 /// `transaction.timeout.ms` of a producer whose own is not known: the default of all clients.
-const DEFAULT_TIMEOUT_MS: i32 = 60_000;
+pub const DEFAULT_TIMEOUT_MS: i32 = 60_000;
 
 /// What is remembered of the transactional producers of one virtual cluster.
 #[derive(Debug, Default)]

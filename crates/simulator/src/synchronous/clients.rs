@@ -1,5 +1,7 @@
 //! Clients of a few raw requests each. After an error they connect anew, to any instance, and retry.
 
+mod lasting;
+
 use super::{
     LOG, OUTPUT, STEPS,
     history::{History, Place},
@@ -33,6 +35,10 @@ pub(super) enum Role {
     Consumer,
     Transactional,
     Creator,
+    /// One producer for all its transactions, which are open nearly all the time.
+    Lasting,
+    /// An idempotent producer in the partitions of the transactions.
+    Neighbour,
 }
 
 pub(super) struct Client {
@@ -58,6 +64,14 @@ impl Role {
         (Self::Transactional, 20),
         (Self::Creator, 10),
     ];
+    /// The same with a journal.
+    pub(super) const JOURNALED: [(Self, usize); 5] = [
+        (Self::Idempotent, 100),
+        (Self::Lasting, 100),
+        (Self::Lasting, 60),
+        (Self::Neighbour, 50),
+        (Self::Transactional, 30),
+    ];
     /// The same for a day of transactions.
     pub(super) const TRANSACTING: [(Self, usize); 3] =
         [(Self::Idempotent, 100), (Self::Transactional, 100), (Self::Transactional, 50)];
@@ -80,7 +94,10 @@ impl Client {
     /// Acts at these times, and once more, which is after the loss.
     pub(super) async fn play(mut self, role: Role, number: usize, times: [Duration; STEPS]) {
         self.name = format!("{role:?}{number}");
-        let producer = if role == Role::Idempotent {
+        if role == Role::Lasting {
+            return self.keep_transacting(times).await;
+        }
+        let producer = if matches!(role, Role::Idempotent | Role::Neighbour) {
             self.producer(None).await.unwrap_or(Stamp::NONE)
         } else {
             Stamp::NONE
@@ -93,7 +110,11 @@ impl Client {
                 Role::Consumer => self.consume().await,
                 Role::Transactional => _ = self.transact(step).await,
                 Role::Creator if step == 1 => self.create().await,
-                Role::Creator => {}
+                Role::Neighbour => {
+                    self.write(OUTPUT, producer, step).await;
+                    self.read_output().await;
+                }
+                Role::Creator | Role::Lasting => {}
             }
         }
     }
@@ -276,8 +297,9 @@ impl Client {
     }
 
     async fn producer(&mut self, transactional_id: Option<&str>) -> Result<Stamp, i16> {
+        let timeout_ms = if self.name.starts_with("Lasting") { 900_000 } else { 3_000 };
         let request =
-            Struct::new().with("TransactionalId", transactional_id).with("TransactionTimeoutMs", 3_000);
+            Struct::new().with("TransactionalId", transactional_id).with("TransactionTimeoutMs", timeout_ms);
         let answer = self.call((ApiKey::INIT_PRODUCER_ID, 1), &request).await?;
         Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 })
     }
@@ -285,7 +307,7 @@ impl Client {
     fn produce(&self, topic: &str, producer: Stamp, number: i32) -> Struct {
         let record = Record::now(None, Some(format!("{}#{number}", self.name).into()));
         let mut batch = encode(&[record], if producer.id < 0 { Stamp::NONE } else { producer }).to_vec();
-        if topic == OUTPUT {
+        if topic == OUTPUT && !self.name.starts_with("Neighbour") {
             restamp(&mut batch, 0, TRANSACTIONAL);
         }
         let partitions = Vec::from_iter((0..2).map(|index: i32| {

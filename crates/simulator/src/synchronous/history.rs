@@ -23,6 +23,8 @@ pub(super) struct Told {
     pub(super) in_doubt: Vec<(String, bool)>,
     /// Topics whose creation was acknowledged.
     pub(super) topics: Vec<String>,
+    /// The errors that have ended transactions, and whether all their records had been acknowledged.
+    pub(super) refusals: Vec<(String, bool)>,
     /// What clients have noticed themselves.
     pub(super) faults: Vec<String>,
 }
@@ -32,7 +34,24 @@ impl History {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn judge(&self, found: &BTreeMap<Place, String>, has_crashed: bool) -> Vec<String> {
+    /// After a loss. An instance that crashes forgets the producers of which the journal has nothing yet.
+    pub(super) fn judge_refusals(&self, must_go_on: bool, has_crashed: bool) {
+        let mut told = self.told();
+        let refusals = std::mem::take(&mut told.refusals).into_iter();
+        told.faults.extend(
+            refusals
+                .filter(|(_, was_flushed)| must_go_on && (*was_flushed || !has_crashed))
+                .map(|(what, _)| what),
+        );
+    }
+
+    pub(super) fn judge(
+        &self,
+        found: &BTreeMap<Place, String>,
+        has_crashed: bool,
+        has_journal: bool,
+    ) -> Vec<String> {
+        let must_be_whole = has_journal || !has_crashed;
         let told = self.told();
         let parts = |value: &String| found.values().filter(|known| *known == value).count();
         let lost = told.records.iter().filter(|(_, place, value)| found.get(place) != Some(value));
@@ -45,12 +64,15 @@ impl History {
             let (is_first, number) = (seen.insert((topic, index, value)), number.parse::<i32>().ok());
             let checks = [
                 ("is no client's record", number.is_none()),
-                ("is half a transaction", topic == OUTPUT && parts(value) < 2 && !has_crashed),
+                (
+                    "is half a transaction",
+                    topic == OUTPUT && !writer.starts_with("Neighbour") && parts(value) < 2 && must_be_whole,
+                ),
                 ("was not committed", told.uncommitted.contains(value)),
                 (
                     "is a duplicate",
                     !is_first
-                        && !has_crashed
+                        && (!has_crashed || writer.starts_with("Lasting"))
                         && !writer.starts_with("Plain")
                         && !writer.starts_with("Creator"),
                 ),
@@ -67,7 +89,7 @@ impl History {
         for (value, has_offset) in &told.in_doubt {
             match (has_offset, parts(value)) {
                 (true, 0 | 1) => faults.push(format!("{value} has its offset without its records")),
-                (false, 1..) if !has_crashed => {
+                (false, 1..) if must_be_whole => {
                     faults.push(format!("{value} has records without its offset"));
                 }
                 _ => {}

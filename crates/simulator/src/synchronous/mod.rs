@@ -81,7 +81,7 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
         found.len(),
         sys::digest()
     );
-    Ok((summary, day.history.judge(&found, day.has_crashed)))
+    Ok((summary, day.history.judge(&found, day.has_crashed, setup.has_journal)))
 }
 
 impl Day {
@@ -91,7 +91,8 @@ impl Day {
             chain["one_log"]["synchronous"]["protected"] == true
         })?;
         family::branch(&mut self.stage)?;
-        let transacts = self.stage.setup.synchronous == Some(Synchronous::Transactions);
+        let has_journal = self.stage.setup.has_journal;
+        let transacts = has_journal || self.stage.setup.synchronous == Some(Synchronous::Transactions);
         let (rng, latency) = (&mut self.stage.rng, self.stage.setup.latency);
         let all = [
             StandbyHangs,
@@ -114,12 +115,18 @@ impl Day {
             true => (time + latency * 120 + Duration::from_secs(is_fleet.into()), latency * 100),
             false => (time, latency * 12),
         };
-        let (ends_early, hangs, crashes) = (rng.chance(40), rng.chance(10), rng.chance(5));
+        let (ends_early, hangs, crashes) =
+            (rng.chance(40), rng.chance(10), rng.chance(if has_journal { 25 } else { 5 }));
         log::note(&format!(
             "{trouble:?} for {time:?}, ends early: {ends_early}; the cluster hangs: {hangs}, with a crash: {crashes}"
         ));
         let mut tasks = Vec::new();
-        for (role, percent) in if transacts { Role::TRANSACTING.to_vec() } else { Role::ALL.to_vec() } {
+        let roles: &[_] = match (has_journal, transacts) {
+            (true, _) => &Role::JOURNALED,
+            (_, true) => &Role::TRANSACTING,
+            _ => &Role::ALL,
+        };
+        for &(role, percent) in roles {
             if self.stage.rng.chance(percent) {
                 // The last step is in flight at the loss, or has just ended.
                 let mut times = [time, time, last].map(|span| sys::now() + time - self.part_of(span));
@@ -143,13 +150,23 @@ impl Day {
         self.stage.lose(self.clusters[0], hangs);
         // A crash shortly before also loses what is known of the requests in flight.
         self.has_crashed |= crashes || (trouble == Crash && is_recent);
+        if crashes && has_journal {
+            // Before or amid the replay.
+            let after = self.part_of(Duration::from_millis(100) + latency * 100);
+            self.stage.machine.run_for(after);
+        }
         if crashes {
             self.begin(Crash)?;
         }
+        let before = self.failovers;
         self.await_failover(trouble == Trouble::None && !crashes)?;
         tasks.iter_mut().try_for_each(|(role, task)| {
             self.stage.machine.finish(task, PATIENCE).ok_or_else(|| format!("the client {role:?} is stuck"))
-        })
+        })?;
+        // A switch aborts transactions with offsets, and so does the return of a cluster that nobody has replaced.
+        let must_go_on = self.failovers > before && trouble != Switch;
+        self.history.judge_refusals(must_go_on, crashes || trouble == Crash);
+        Ok(())
     }
 
     fn begin(&mut self, trouble: Trouble) -> Result<(), String> {

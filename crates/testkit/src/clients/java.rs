@@ -29,8 +29,23 @@ pub(crate) fn program(
 ) -> Result<Program, String> {
     let pom = POM.replace("VERSION", version).replace(CLIENTS, artifact);
     let name = if artifact == CLIENTS { "java" } else { artifact };
-    let jars = cache::ensure(&format!("{name}-{version}"), &[&pom], |dir| {
-        cache::write(&dir.join("pom.xml"), &pom)?;
+    with_pom((name, version), &pom, (class, sources), "-Xmx192m")
+}
+
+/// A job that runs on a MiniCluster of Flink.
+pub fn flink() -> Result<Program, String> {
+    let sources = [("Numbers.java", include_str!("../../clients/java/flink/Numbers.java"))];
+    with_pom(("flink", "2.2"), include_str!("../../kafka/flink-pom.xml"), ("Numbers", &sources), "-Xmx512m")
+}
+
+fn with_pom(
+    (name, version): (&str, &str),
+    pom: &str,
+    (class, sources): (&str, &[(&str, &str)]),
+    heap: &str,
+) -> Result<Program, String> {
+    let jars = cache::ensure(&format!("{name}-{version}"), &[pom], |dir| {
+        cache::write(&dir.join("pom.xml"), pom)?;
         let _lock = cache::lock("maven")?;
         let mut mvn = Command::new("mvn");
         mvn.current_dir(dir).args(["-q", "-B", "dependency:copy-dependencies"]);
@@ -38,13 +53,12 @@ pub(crate) fn program(
         run("mvn dependency:copy-dependencies", &mut mvn).map(drop)
     })?;
     let libs = jar_list(&jars.join("libs"))?;
-    let inputs: Vec<&str> = sources.iter().map(|(_, text)| *text).chain([&*pom]).collect();
+    let inputs: Vec<&str> = sources.iter().map(|(_, text)| *text).chain([pom]).collect();
     let name = format!("java-{version}-{}", class.to_lowercase());
     let dir = cache::ensure(&name, &inputs, |dir| compile(dir, &libs, sources))?;
     let class_path = format!("{}:{libs}", dir.join("classes").display());
     let files = java_files();
-    let args =
-        ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx192m", "-Xlog:disable"];
+    let args = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", heap, "-Xlog:disable"];
     let rest = [&*files, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", &class_path, class];
     let args = args.into_iter().chain(rest);
     Ok(Program::Native(PathBuf::from("java"), args.map(PathBuf::from).collect()))

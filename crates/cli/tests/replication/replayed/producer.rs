@@ -37,6 +37,18 @@ impl Producer {
         client.produce_in((PRODUCE.0, 10 + self.version), to, batch.into(), Some(self.name))
     }
 
+    /// For the group with its own name.
+    pub(super) fn send_offset(&self, client: &Client, of: Partition<'_>, offset: i64) {
+        let request = self.signed().with("GroupId", self.name);
+        if self.version == 1 {
+            client.call(ADD_OFFSETS, &request);
+        }
+        client.call(
+            (TXN_OFFSET_COMMIT.0, 3 * self.version - 1),
+            &request.with("Topics", topics(of, "CommittedOffset", offset)),
+        );
+    }
+
     pub(super) fn commit(&mut self, client: &Client) {
         self.end(client, true);
     }
@@ -59,10 +71,13 @@ impl Producer {
     }
 
     fn ending(&self, commits: bool) -> Struct {
+        self.signed().with("Committed", commits)
+    }
+
+    fn signed(&self) -> Struct {
         Struct::new()
             .with("TransactionalId", self.name)
             .with("ProducerId", self.stamp.id)
             .with("ProducerEpoch", self.stamp.epoch)
-            .with("Committed", commits)
     }
 }

@@ -1,6 +1,6 @@
 //! Requests about transactions and their producers (KIP-664).
 
-use super::{Admin, TOPICS, numbers, strings};
+use super::{Admin, TOPICS, groups::Commits, numbers, strings};
 use crate::kafka::{CallError, Log};
 use pointsman_core::{
     observe::status::InterruptedTransaction,
@@ -13,6 +13,7 @@ use std::{collections::BTreeMap, sync::Arc};
 /// The states of a transaction that is open, or whose markers are being written.
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
+const OFFSETS: &str = "__consumer_offsets";
 const ID_NOT_FOUND: i16 = 105;
 const TOPIC_DENIED: i16 = 29;
 
@@ -27,9 +28,10 @@ pub(crate) struct Writers {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Ongoing {
     pub(crate) timeout_ms: i32,
-    started_ms: i64,
-    /// In order. Group offsets count as a partition of `__consumer_offsets`.
+    pub(crate) started_ms: i64,
+    /// In order, and without those of [`OFFSETS`].
     pub(crate) partitions: Vec<Log>,
+    pub(crate) has_offsets: bool,
 }
 
 /// What has come of an abort.
@@ -48,6 +50,26 @@ fn by_topic(logs: &[Log], field: &'static str) -> Vec<Struct> {
         let indexes = Vec::from_iter(logs.iter().map(|(_, index)| Value::from(*index)));
         Struct::new().with("Name", &*logs[0].0).with(field, indexes)
     }))
+}
+
+fn ongoing(found: &Struct) -> Ongoing {
+    let mut partitions = Vec::<Log>::new();
+    for topic in found.structs("Topics") {
+        let indexes: Vec<i32> = numbers(topic.array("Partitions"));
+        partitions.extend(indexes.into_iter().map(|index| (topic.str("Topic").into(), index)));
+    }
+    partitions.sort();
+    Ongoing {
+        has_offsets: partitions.extract_if(.., |(topic, _)| **topic == *OFFSETS).count() > 0,
+        timeout_ms: found.i32("TransactionTimeoutMs"),
+        started_ms: found.int("TransactionStartTimeMs"),
+        partitions,
+    }
+}
+
+/// A request of a producer.
+fn signed(id: &str, producer: (i64, i16)) -> Struct {
+    Struct::new().with("TransactionalId", id).with("ProducerId", producer.0).with("ProducerEpoch", producer.1)
 }
 
 impl Admin<'_> {
@@ -105,19 +127,7 @@ impl Admin<'_> {
             found.str("TransactionState") == "Ongoing"
                 && (found.int("ProducerId"), found.i16("ProducerEpoch")) == producer
         });
-        Ok(same.map(|found| {
-            let mut partitions = Vec::<Log>::new();
-            for topic in found.structs("Topics") {
-                let indexes: Vec<i32> = numbers(topic.array("Partitions"));
-                partitions.extend(indexes.into_iter().map(|index| (topic.str("Topic").into(), index)));
-            }
-            partitions.sort();
-            Ongoing {
-                timeout_ms: found.i32("TransactionTimeoutMs"),
-                started_ms: found.int("TransactionStartTimeMs"),
-                partitions,
-            }
-        }))
+        Ok(same.map(ongoing))
     }
 
     /// Whether [`Ongoing`] shows group offsets. A coordinator leaves out the topics that the user may not describe.
@@ -125,7 +135,7 @@ impl Admin<'_> {
         if !self.lists_transactions() {
             return Ok(false);
         }
-        let topics = vec![Struct::new().with("Name", "__consumer_offsets")];
+        let topics = vec![Struct::new().with("Name", OFFSETS)];
         let request = Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false);
         let answer = self.send(ApiKey::METADATA, 4..=9, request).await?;
         Ok(answer.structs("Topics").all(|topic| topic.i16("ErrorCode") != TOPIC_DENIED))
@@ -149,6 +159,9 @@ impl Admin<'_> {
         producer: (i64, i16),
         logs: &[Log],
     ) -> Result<(), CallError> {
+        if logs.is_empty() {
+            return Ok(());
+        }
         let request = Struct::new()
             .with("V3AndBelowTransactionalId", id)
             .with("V3AndBelowProducerId", producer.0)
@@ -163,6 +176,87 @@ impl Admin<'_> {
                 &Struct::new().with("ErrorCode", result.i16("PartitionErrorCode")),
             )
         })
+    }
+
+    /// Adds the offsets of a group to a transaction.
+    pub(crate) async fn add_group(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+        group: &str,
+    ) -> Result<(), CallError> {
+        self.call(ApiKey::ADD_OFFSETS_TO_TXN, 0..=3, signed(id, producer).with("GroupId", group))
+            .await
+            .map(drop)
+    }
+
+    /// Gives such offsets to the group's coordinator. These versions name no member.
+    pub(crate) async fn commit_in_transaction(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+        group: &str,
+        commits: &Commits,
+    ) -> Result<(), CallError> {
+        let topics = TOPICS.request(commits.iter().map(|(log, commit)| {
+            (
+                log,
+                Struct::new()
+                    .with("CommittedOffset", commit.offset)
+                    .with("CommittedMetadata", &*commit.metadata),
+            )
+        }));
+        let request =
+            signed(id, producer).with("GroupId", group).with("Topics", topics.get("Topics").clone());
+        self.call(ApiKey::TXN_OFFSET_COMMIT, 0..=2, request).await.map(drop)
+    }
+
+    /// `raises_epoch`: as version 2 of the transaction protocol does.
+    pub(crate) async fn commit_transaction(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+        raises_epoch: bool,
+    ) -> Result<(), CallError> {
+        self.call(
+            ApiKey::END_TXN,
+            0..=if raises_epoch { 5 } else { 3 },
+            signed(id, producer).with("Committed", true),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// The open transactions that this broker coordinates, by transactional id and producer. Without `producers`: those of all.
+    pub(crate) async fn all_ongoing(
+        &mut self,
+        producers: &[i64],
+    ) -> Result<BTreeMap<(Arc<str>, (i64, i16)), Ongoing>, CallError> {
+        let request = Struct::new()
+            .with("StateFilters", strings(&["Ongoing"]))
+            .with("ProducerIdFilters", Vec::from_iter(producers.iter().copied().map(Value::from)));
+        let listed = self.call(ApiKey::LIST_TRANSACTIONS, 0..=0, request).await?;
+        let ids =
+            Vec::from_iter(listed.structs("TransactionStates").map(|entry| entry.str("TransactionalId")));
+        if ids.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let described = self
+            .call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, Struct::new().with("TransactionalIds", strings(&ids)))
+            .await?;
+        let open =
+            described.structs("TransactionStates").filter(|found| found.str("TransactionState") == "Ongoing");
+        Ok(open
+            .map(|found| {
+                (
+                    (
+                        found.str("TransactionalId").into(),
+                        (found.int("ProducerId"), found.i16("ProducerEpoch")),
+                    ),
+                    ongoing(found),
+                )
+            })
+            .collect())
     }
 
     /// Whether coordinators can be asked for their transactions (Kafka 3.0).

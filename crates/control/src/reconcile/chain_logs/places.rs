@@ -1,7 +1,7 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Replayed, View};
+use crate::replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, View};
 use pointsman_core::{
     Now,
     failover::moves::Step,
@@ -34,6 +34,8 @@ pub(crate) struct Copiers {
     pub(crate) hold: Option<oneshot::Sender<Hold>>,
     /// From the end of a replay to that of its fence.
     pub(crate) replayed: Option<Replayed>,
+    /// With the generation of its failover.
+    pub(crate) recovery: Option<(u64, Recovery)>,
     /// Copiers that wait until their changes of a generation are stored.
     pub(crate) storing: Vec<(u64, oneshot::Sender<()>)>,
     /// The generation with the last change of a ledger.

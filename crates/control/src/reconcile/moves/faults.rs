@@ -58,7 +58,7 @@ impl Reconciler {
     }
 
     /// Returns to the cluster on which the logs are open, if it can serve.
-    fn revert_switch(&mut self, at: usize, why: String) {
+    pub(super) fn revert_switch(&mut self, at: usize, why: String) {
         let Chain { machine, clusters, one_log: Some(logs), reverted_for, .. } = &mut self.chains[at] else {
             return;
         };

@@ -16,6 +16,7 @@ mod fence;
 mod form;
 mod hold;
 mod prepare;
+mod recovery;
 mod store;
 mod topics;
 

@@ -66,15 +66,20 @@ impl Chain {
 
 impl Reconciler {
     /// `None`: an instance of an older release would refuse their requests after a replay. So would a chain that needs a
-    /// standby in sync, because the old cluster is not before they end.
+    /// standby in sync and has no journal, because the old cluster is not before they end.
     pub(super) fn resumable_producers(&self, at: usize) -> Option<Producers> {
-        let chain = &self.chains[at];
-        let (name, term) = (chain.id.virtual_cluster(), chain.machine.term());
+        let (chain, synchronous) = (&self.chains[at], &self.chains[at].copy.synchronous);
+        let needs_standby =
+            chain.synchronous_scope().is_some() && synchronous.refuses && !synchronous.journal;
+        let all_resume = self.others().all(|(_, report)| report.resumes_transactions);
+        self.producers(at, chain.machine.term()).filter(|_| !needs_standby && all_resume)
+    }
+
+    pub(in super::super) fn producers(&self, at: usize, term: u32) -> Option<Producers> {
+        let (chain, name) = (&self.chains[at], self.chains[at].id.virtual_cluster());
         let commits = self.chains.iter().find(|home| home.is_of(name))?.handover.commits.clone();
         let ids = ProducerIds::new(name, term).on_chain(chain.holders(&self.chains).1);
-        let needs_standby = chain.synchronous_scope().is_some() && chain.copy.synchronous.refuses;
-        (!needs_standby && self.others().all(|(_, report)| report.resumes_transactions))
-            .then_some(Producers { commits, term, ids })
+        Some(Producers { commits, term, ids })
     }
 
     /// The fence of a switch has passed with a replay, which is undone unless its target becomes active next.

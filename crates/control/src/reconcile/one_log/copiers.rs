@@ -22,6 +22,7 @@ impl Chain {
 impl Reconciler {
     /// Shows the copiers of a chain its logs, and starts or ends them as its clusters require.
     pub(super) fn run_copiers(&mut self, at: usize) {
+        self.check_recovery(at);
         self.track_topics(at);
         if self.chains[at].wants_copies() {
             self.note_deletions(at);
@@ -137,7 +138,7 @@ impl Reconciler {
             .then(|| self.sides(at).filter(|of| of.id != stored).map(|to| [source.clone(), to]).collect())
     }
 
-    fn sides(&self, at: usize) -> impl Iterator<Item = Side> {
+    pub(in super::super) fn sides(&self, at: usize) -> impl Iterator<Item = Side> {
         let chain = &self.chains[at];
         self.clusters.iter().filter(|of| chain.clusters.contains(&of.config.name)).filter_map(
             |of: &ClusterMonitor| {
@@ -153,7 +154,7 @@ impl Reconciler {
     }
 
     /// `None`: this instance has no permit.
-    fn around_copier(&self, at: usize) -> Option<Around> {
+    pub(in super::super) fn around_copier(&self, at: usize) -> Option<Around> {
         let (chain, logs) = (&self.chains[at], self.chains[at].one_log.as_ref()?);
         let (id, events, permit) =
             (chain.id.clone(), self.events.clone(), self.fleet.as_ref().map(|fleet| fleet.permit.clone()));
@@ -163,7 +164,9 @@ impl Reconciler {
             view: logs.copiers.views.as_ref()?.subscribe(),
             ask: Box::new(move |request| events.send(Event::Copier(id.clone(), request))),
             has_permit: Box::new(move || permission() == first || !Rule::Permit.holds()),
-            journal: logs.journal(),
+            facts: logs.journal(),
+            journal_topic: format!("{}-journal", crate::state::copies::topic(&chain.id)).into(),
+            producers: self.producers(at, chain.machine.term()),
             groups: chain.handover.groups.clone(),
             members: chain.handover.members.clone(),
             delivering: logs.copiers.delivering.clone(),

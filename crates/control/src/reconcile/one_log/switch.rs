@@ -52,7 +52,9 @@ impl Reconciler {
             || can_switch(logs, &self.clusters, &active, now)
         {
             (logs.awaited_until, logs.moved_at) = (now + FENCE_WAIT, Some(now));
-            self.measure(at, self.generation);
+            if !self.awaits_recovery(at) {
+                self.measure(at, self.generation);
+            }
         }
         // Otherwise `check_logs` does it as soon as enough is known.
     }

@@ -13,7 +13,7 @@ use pointsman_core::{
         standby::Flaw,
         synchronous::{Input, Synchronous, Transition},
     },
-    observe::replication::{NOT_COVERED, Protection, SyncStandby},
+    observe::replication::{Protection, SyncStandby, not_covered},
 };
 use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
 
@@ -33,7 +33,7 @@ impl Chain {
     }
 
     /// Since when a standby has had all that was acknowledged or read.
-    pub(super) fn in_sync_since(&self, standby: &str) -> Option<u64> {
+    pub(in super::super) fn in_sync_since(&self, standby: &str) -> Option<u64> {
         let logs = self.one_log.as_ref()?;
         logs.sync.members.since(logs.id(standby)?, self.synchronous_scope())
     }
@@ -135,7 +135,7 @@ impl Chain {
             wait_ms: waits.recent().map(|wait| wait.as_secs_f64() * 1e3),
             waits_total: waits.count.value(),
             wait_seconds_total: Duration::from_micros(waits.sum_us.value()).as_secs_f64(),
-            not_covered: NOT_COVERED.into(),
+            not_covered: not_covered(self.copy.synchronous.journal).into(),
         })
     }
 

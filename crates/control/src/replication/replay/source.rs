@@ -5,18 +5,27 @@ use crate::{
     replication::{
         brokers::Brokers,
         link::{Fault, Link, Owner},
+        synchronous::journal::pending,
     },
 };
 use pointsman_core::{
-    log::copy::{Cursor, Unstable},
+    log::{
+        copy::{Cursor, Unstable},
+        journal::{GroupOffsets, Producer},
+    },
     producers::holders::OpenTransaction,
 };
-use std::{collections::BTreeSet, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 /// The transactions that can be replayed, and the partitions in which they have records.
 pub(super) struct Found {
     pub(super) transactions: Vec<(OpenTransaction, Ongoing)>,
     pub(super) tails: Arc<[Tail]>,
+    pub(super) offsets: BTreeMap<Producer, GroupOffsets>,
 }
 
 /// A log from its last stable offset to its end.
@@ -32,21 +41,23 @@ pub(super) struct Tail {
 
 /// Fails until the copies of their partitions have all stable records.
 pub(super) async fn find(
-    link: &Link,
+    link: &Arc<Link>,
     source: &mut Brokers,
 
     open: &[OpenTransaction],
 ) -> Result<Found, Fault> {
     let (mut transactions, mut tails) = (Vec::new(), Vec::new());
-    let (side, mut admin) = source.controller().await?;
-    // A prefix hides `__consumer_offsets` too.
-    let is_informed =
-        side.dialer.renaming().is_none() && side.ask(admin.describes_whole_transactions()).await?;
+    let is_informed = shows_whole_transactions(source).await?;
+    let offsets = Box::pin(pending::known(link)).await?;
     for open in open {
-        let described = if is_informed { describe(source, open).await? } else { None };
+        let is_noted = offsets.contains_key(&open.alias.producer);
+        let described = if is_informed || is_noted { describe(source, open).await? } else { None };
         let why = match described {
             None => "the cluster does not show it as open with all its partitions",
-            Some(ongoing) if ongoing.partitions.iter().all(|log| is_copied(link, log)) => {
+            Some(ongoing)
+                if (is_noted || !ongoing.has_offsets)
+                    && ongoing.partitions.iter().all(|log| is_copied(link, log)) =>
+            {
                 transactions.push((open.clone(), ongoing));
                 continue;
             }
@@ -69,7 +80,7 @@ pub(super) async fn find(
         }
         tails.extend((!tail.offsets.is_empty()).then_some(tail));
     }
-    Ok(Found { transactions, tails: tails.into() })
+    Ok(Found { transactions, tails: tails.into(), offsets })
 }
 
 /// A request from before the fence can arrive late, and a transaction can time out.
@@ -83,6 +94,12 @@ pub(super) async fn check_unchanged(source: &mut Brokers, found: &Found) -> Resu
     let grown =
         found.tails.iter().find(|tail| ends.get(&tail.log).is_none_or(|now| now.end != tail.offsets.end));
     grown.map_or(Ok(()), |tail| Err(waiting(&tail.log, "has changed meanwhile")))
+}
+
+/// A prefix hides `__consumer_offsets` too.
+pub(in crate::replication) async fn shows_whole_transactions(source: &mut Brokers) -> Result<bool, Fault> {
+    let (side, mut admin) = source.controller().await?;
+    Ok(side.dialer.renaming().is_none() && side.ask(admin.describes_whole_transactions()).await?)
 }
 
 async fn describe(source: &mut Brokers, open: &OpenTransaction) -> Result<Option<Ongoing>, Fault> {

@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::{task::JoinSet, time::sleep};
 
 /// By the producer id on the source.
-type Transactions = BTreeMap<i64, ReplayedTransaction>;
+pub(in crate::replication) type Transactions = BTreeMap<i64, ReplayedTransaction>;
 
 /// Gets a producer for each transaction. The first request may have to wait for the creation of the transaction log.
 pub(super) async fn register(
@@ -53,7 +53,12 @@ pub(super) async fn register(
     Ok(all)
 }
 
-async fn init(link: &Link, target: &mut Brokers, name: &str, timeout_ms: i32) -> Result<(i64, i16), Fault> {
+pub(in crate::replication) async fn init(
+    link: &Link,
+    target: &mut Brokers,
+    name: &str,
+    timeout_ms: i32,
+) -> Result<(i64, i16), Fault> {
     let (side, mut coordinator) =
         target.transaction_coordinator(name).await?.ok_or_else(|| denied(link, name))?;
     let _writing = link.begin_write().await;
@@ -77,7 +82,7 @@ pub(super) async fn begin(
     Ok(())
 }
 
-fn denied(link: &Link, name: &str) -> Fault {
+pub(in crate::replication) fn denied(link: &Link, name: &str) -> Fault {
     Fault::Lasting(format!(
         "give Pointsman's user Write on the transactional id {name:?} on {}",
         link.target.cluster.name
@@ -138,7 +143,7 @@ async fn write_tail(
 }
 
 /// The first error ends the replay, so the batches behind it may land anywhere.
-async fn send(
+pub(in crate::replication) async fn send(
     link: &Link,
     target: &mut Brokers,
     (log, batches): (&Log, &[ReplayedBatch]),

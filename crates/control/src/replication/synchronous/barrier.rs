@@ -40,7 +40,7 @@ impl Barrier {
     ) -> Result<Self, Fault> {
         let is_complete = await_markers(&mut source.brokers, committers).await?;
         let offsets = standby.read_offsets(source, !is_complete).await?;
-        if is_joining || standby.link.around.journal.is_some() {
+        if is_joining || standby.link.around.facts.is_some() {
             // Only another instance may know a new topic, or none if its creation has not waited.
             let (side, mut admin) = source.brokers.controller().await?;
             let mut observed = side.ask(admin.observe(None)).await?.topics;
@@ -92,7 +92,8 @@ async fn read_ends(
         Some(Need { number: link.log(&of.0).open().number(end), of, is_write: true })
     });
     let needs = Vec::from_iter(needs.filter(|need| marks.copied(&need.of) < need.number));
-    let behind = Vec::from_iter(needs.iter().map(|need| need.of.0.clone()));
+    // No open transaction holds back a journal.
+    let behind = Vec::from_iter(needs.iter().filter(|_| !link.has_journal()).map(|need| need.of.0.clone()));
     let (mut writers, mut ends) = (side.ask(admin.transactional_writers(&behind)).await?, Vec::new());
     for need in needs {
         let (log, span) = (&need.of.0, *link.log(&need.of.0).open());

@@ -136,6 +136,15 @@ async fn write_offsets(
             }
         }
     }
+    write_commits(link, changed, target).await
+}
+
+/// It removes the members that refuse a commit, so the next attempt succeeds.
+pub(super) async fn write_commits(
+    link: &Link,
+    changed: ByGroup<Commits>,
+    target: &mut Coordinators,
+) -> Result<(), Fault> {
     check_permit(link)?;
     for (group, answer) in target.call(Call::Write, changed).await? {
         if matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {

@@ -149,7 +149,7 @@ impl Runner {
                 Job::Commit(group, logs) => {
                     due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)));
                 }
-                Job::Transaction(_) | Job::Offsets => {}
+                Job::Transaction(_) | Job::Offsets | Job::Note(_) => {}
                 // Entries may have expired or been lost there.
                 Job::Stable | Job::Everything => self.written = Arc::default(),
             }
@@ -182,6 +182,7 @@ impl Runner {
         let mut new = self.standby.marks.errands();
         new.retain(|errand| {
             matches!(errand.job, Job::Commit(..)) == (self.kind == Kind::Commits)
+                && !matches!(errand.job, Job::Note(_))
                 && !self.pending.iter().any(|known| std::ptr::eq(known.errand.as_ptr(), Arc::as_ptr(errand)))
         });
         let mut barrier = None;

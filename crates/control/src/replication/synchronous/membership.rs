@@ -1,6 +1,6 @@
 //! When a standby comes into sync, and when answers have waited too long for it. The reconcile loop decides and stores both.
 
-use super::{Standby, until, words};
+use super::{Standby, journal, until, words};
 use crate::{
     kafka::{CallError, Log},
     replication::{
@@ -31,7 +31,7 @@ const OFFSET_OUT_OF_RANGE: i16 = 1;
 /// What the active cluster answers when it is asked for records that somebody waits for.
 #[derive(Clone, Copy)]
 enum Source {
-    /// With the number of its last stable offset.
+    /// With the number of its last stable offset, or for a journal of its end.
     Stable(i64),
     /// It is alive, and does not let the copier read, for this reason.
     Withholds(&'static str),
@@ -126,11 +126,18 @@ impl Standby {
         if let Err(Fault::Transient(why)) = side.ask(admin.coordinator("pointsman")).await {
             return Err(why);
         }
+        if self.link.has_journal() {
+            journal::prepare(self, target).await.map_err(words)?;
+        }
         self.catch_up().await?;
         let (reply, confirmed) = oneshot::channel();
         self.vote(Vote::Await(reply));
         let Ok(generation) = confirmed.await else { return Ok(()) };
         self.catch_up().await?;
+        if self.link.has_journal() {
+            Box::pin(journal::join(self)).await.map_err(words)?;
+            self.catch_up().await?;
+        }
         let (reply, stored) = oneshot::channel();
         self.vote(Vote::InSync(generation, reply));
         let _ = stored.await;
@@ -154,6 +161,7 @@ impl Standby {
 
     fn reason(&self, log @ (topic, index): &Log, otherwise: &str) -> String {
         let fault = self.link.partitions().get(log).and_then(|known| known.reason().cloned());
+        let fault = fault.or_else(|| self.link.journal.fault.borrow().clone());
         format!("partition {index} of topic {topic}: {}", fault.as_deref().unwrap_or(otherwise))
     }
 
@@ -185,7 +193,9 @@ impl Standby {
             for (log, answer) in answers {
                 match answer {
                     Ok(entry) => {
-                        let stable = link.log(&log).open().number(Fetched::from(entry).stable);
+                        let Fetched { stable, end, .. } = entry.into();
+                        let stable =
+                            link.log(&log).open().number(if link.has_journal() { end } else { stable });
                         found.insert(log, Source::Stable(stable));
                     }
                     Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }) => {

@@ -7,11 +7,13 @@
 //! | `watch.rs` | raises the marks of partitions that another instance copies |
 //! | `errands.rs` | copies offsets for commits. `barrier.rs` finds what a transaction needs, and `offsets.rs` asks the coordinators |
 //! | `staging.rs` | reads whole transactions before a lane copies them, and `completion.rs` writes their rest at a failover |
+//! | `journal/` | takes the place of those two with `copy.synchronous.journal` |
 //! | `membership.rs` | asks the reconcile loop to take the standby in, or to go on without it |
 
 mod barrier;
 mod completion;
 mod errands;
+pub(super) mod journal;
 mod markers;
 mod membership;
 mod offsets;
@@ -53,6 +55,9 @@ pub(super) fn start(link: &Arc<Link>) {
     tasks.spawn(Box::pin(watch::run(standby.clone())));
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Commits)));
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Barriers)));
+    if link.has_journal() {
+        journal::start(&standby);
+    }
     tasks.spawn(Box::pin(membership::join(standby.clone())));
     tasks.spawn(Box::pin(membership::time_waits(standby)));
 }

@@ -105,7 +105,10 @@ impl Watcher {
             // The last batch speaks for those before it.
             let end = polled.end(topic, *index).max(self.ends.get(of).copied()).unwrap_or(0);
             let (copied, last) = (marks.copied(of), end.min(place.offset(number)) - 1);
-            wanted.extend((copied < number).then(|| (log.clone(), place.offset(copied).max(last))));
+            wanted.extend(
+                (copied < number)
+                    .then(|| (log.clone(), place.offset(copied.min(marks.relied_on(of))).max(last))),
+            );
         }
         if wanted.is_empty() {
             return Ok(());

@@ -1,5 +1,6 @@
 //! Tests of a copy's batches, on a partition in memory.
 
+mod journal;
 mod late;
 mod packing;
 mod runs;

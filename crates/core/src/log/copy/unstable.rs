@@ -9,10 +9,11 @@ use super::{
 };
 use bytes::Bytes;
 use pointsman_wire::{batch::TRANSACTIONAL, builder::restamp};
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range};
 
 /// The transactions in those batches.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unstable {
     /// By producer id.
     open: BTreeMap<i64, FirstBatch>,
@@ -20,7 +21,7 @@ pub struct Unstable {
     aborted: Vec<(i64, Range<i64>)>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct FirstBatch {
     offset: i64,
     epoch: i16,
@@ -54,6 +55,22 @@ impl Unstable {
     /// The producer id and epoch of each open transaction, with its first sequence number.
     pub fn open(&self) -> impl Iterator<Item = ((i64, i16), i32)> {
         self.open.iter().map(|(id, first)| ((*id, first.epoch), first.sequence))
+    }
+
+    /// The same with their first offsets.
+    pub fn beginnings(&self) -> impl Iterator<Item = ((i64, i16), i64)> {
+        self.open.iter().map(|(id, first)| ((*id, first.epoch), first.offset))
+    }
+
+    /// Takes the open transactions of some producers for aborted.
+    pub fn abort(&mut self, is_lost: impl Fn((i64, i16)) -> bool) {
+        let lost = self.open.extract_if(.., |id, first| is_lost((*id, first.epoch)));
+        self.aborted.extend(lost.map(|(id, first)| (id, first.offset..i64::MAX)));
+    }
+
+    /// No batch before this offset will be packed.
+    pub(crate) fn forget_before(&mut self, offset: i64) {
+        self.aborted.retain(|(_, own)| own.end >= offset);
     }
 
     /// Packs the `wanted` offsets of a fetch that has begun at the first of them, and moves the cursor behind them.

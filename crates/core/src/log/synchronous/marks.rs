@@ -1,7 +1,9 @@
 //! How far a standby has each log, and what answers are waiting for. A copier raises the marks, which wakes the sessions.
 
+use crate::log::journal::Note;
 use std::{
     collections::BTreeMap,
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::Waker,
 };
@@ -45,6 +47,17 @@ pub enum Job {
     Stable,
     /// Also the records behind open transactions.
     Everything,
+    /// For its journal.
+    Note(Box<Note>),
+}
+
+/// What the journal of a standby has of a log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Journaled {
+    /// They count once the copy has reached the first.
+    pub numbers: Range<i64>,
+    /// The last leader epoch in which the active cluster is known to have had them.
+    pub epoch: i32,
 }
 
 /// A job for one standby. Dropping it cancels it.
@@ -62,6 +75,7 @@ pub struct Marks(Mutex<Table>);
 #[derive(Debug, Default)]
 struct Table {
     copied: BTreeMap<PartitionId, Mark>,
+    journaled: BTreeMap<PartitionId, Journaled>,
     waiting: BTreeMap<PartitionId, Waiting>,
     epochs: BTreeMap<PartitionId, Epochs>,
     errands: Vec<Weak<Errand>>,
@@ -122,7 +136,7 @@ impl Marks {
         lock(&self.0).mark(of).map_or(-1, |mark| mark.number)
     }
 
-    /// The same number as answers have relied on it, also while it waits for a check.
+    /// The same for the copy without the journal, also while it waits for a check.
     pub fn relied_on(&self, of: &PartitionId) -> i64 {
         lock(&self.0).copied.get(of).map_or(-1, |mark| mark.number)
     }
@@ -132,6 +146,16 @@ impl Marks {
         let mut table = lock(&self.0);
         table.copied.insert(of.clone(), Mark { number, is_local });
         wake_met(table, of);
+    }
+
+    /// Replaces what is known of the journal.
+    pub fn set_journaled(&self, all: BTreeMap<PartitionId, Journaled>) {
+        let mut table = lock(&self.0);
+        let awaited =
+            Vec::from_iter(table.waiting.keys().filter(|partition| all.contains_key(partition)).cloned());
+        table.journaled = all;
+        drop(table);
+        awaited.iter().for_each(|partition| wake_met(lock(&self.0), partition));
     }
 
     /// Takes a leader epoch of the active cluster, and returns whether the copy has to be checked. The first epoch needs no check.
@@ -213,10 +237,13 @@ impl Marks {
 impl Table {
     /// `None` also while it waits for a check.
     fn mark(&self, of: &PartitionId) -> Option<Mark> {
-        self.copied
-            .get(of)
-            .copied()
-            .filter(|_| self.epochs.get(of).is_none_or(|epochs| epochs.seen <= epochs.checked))
+        let epochs = self.epochs.get(of);
+        let copy =
+            *self.copied.get(of).filter(|_| epochs.is_none_or(|epochs| epochs.seen <= epochs.checked))?;
+        let rest = self.journaled.get(of).filter(|rest| {
+            rest.numbers.contains(&copy.number) && epochs.is_none_or(|epochs| epochs.seen <= rest.epoch)
+        });
+        Some(Mark { number: rest.map_or(copy.number, |rest| rest.numbers.end), ..copy })
     }
 
     fn announce(&mut self) {

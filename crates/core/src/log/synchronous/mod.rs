@@ -9,7 +9,7 @@ mod recent;
 mod tests;
 mod transactional;
 
-pub use marks::{Errand, Job, Marks, Need, Partition, PartitionId, Wanted};
+pub use marks::{Errand, Job, Journaled, Marks, Need, Partition, PartitionId, Wanted};
 pub use membership::{Input, Membership, Transition};
 pub use recent::RecentBatches;
 pub use transactional::TransactionalTopics;
@@ -80,6 +80,11 @@ impl Synchronous {
     /// Whether answers about a topic wait.
     pub fn covers(&self, topic: &str) -> bool {
         !is_cluster_local(topic) && (self.scope.is_none() || self.copy.is_synchronous(topic))
+    }
+
+    /// Whether standbys have a [journal](super::journal).
+    pub fn has_journal(&self) -> bool {
+        self.copy.synchronous.journal
     }
 
     /// Whether writes are refused now.

@@ -11,6 +11,13 @@ pub const NOT_COVERED: [&str; 2] = [
     "an open transaction delays other writers of its partitions, and after copy.synchronous.timeout the standby leaves",
 ];
 
+/// [`NOT_COVERED`], or what is left of it with a journal.
+pub fn not_covered(has_journal: bool) -> &'static [&'static str] {
+    const LEFT: &str = "a failover aborts an open transaction that bypasses Pointsman, has a topic that is not synchronous, or whose \
+         transactional id Pointsman's user may not write on the standby";
+    if has_journal { &[LEFT] } else { &NOT_COVERED }
+}
+
 /// A chain with `replication: synchronous`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 #[schemars(inline)]

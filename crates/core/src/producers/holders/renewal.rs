@@ -46,8 +46,7 @@ impl Holders {
     ) -> Option<(Identity, i32)> {
         let mut table = self.table();
         let here = table.here(producer.id, term).filter(|renewed| renewed.epoch == producer.epoch)?.here;
-        let replayed =
-            table.alias(producer.id, term).and_then(|(_, alias)| alias.begun_in(&(topic.clone(), partition)));
+        let replayed = table.replayed_base(producer, term, &(topic.clone(), partition));
         let holder = table.holder(producer).filter(|holder| holder.renewal == Renewal::Done(term, here));
         let Some(holder) = holder.filter(|_| replayed.is_none()) else {
             // A former process may have chosen a base. A broker refuses a number that is too high, but may drop one that is too low.

@@ -2,10 +2,10 @@
 //!
 //! Their aliases come from the stored state, so they hold on every instance and over a restart. The coordinator fences zombies.
 
-use super::{Holders, Identity, Open, Renewal, Table};
+use super::{Holder, Holders, Identity, Open, Renewal, Table};
 use crate::{
     Now,
-    log::{Alias, ReplayStage, ReplayedTransaction},
+    log::{Alias, ReplayStage, ReplayedTransaction, synchronous::Partition},
     producers::producer_ids::ProducerIds,
 };
 use std::{
@@ -49,6 +49,21 @@ impl Holders {
         all
     }
 
+    /// The transactional id of a known producer.
+    pub(crate) fn name(&self, client: Identity) -> Option<Arc<str>> {
+        self.table().producers.get(&client.id).map(|holder| holder.name.clone())
+    }
+
+    /// The client's sequence number that is 0 in a partition on the cluster of a term.
+    pub(crate) fn base(&self, client: Identity, term: i64, partition: &Partition) -> i32 {
+        let mut table = self.table();
+        let replayed = table.replayed_base(client, term, partition);
+        let holder = table
+            .holder(client)
+            .filter(|holder| matches!(holder.renewal, Renewal::Done(known, _) if known == term));
+        replayed.or_else(|| holder?.begun.get(partition).copied()).unwrap_or(0)
+    }
+
     /// Whether [`Self::resume`] was called for this term.
     pub(crate) fn has_resumed(&self, term: i64) -> bool {
         self.table().aliases.contains_key(&term)
@@ -78,6 +93,10 @@ impl Table {
         self.producers.get(&producer).is_none_or(|holder| holder.moved_to.is_none()).then_some(found)
     }
 
+    pub(super) fn replayed_base(&self, client: Identity, term: i64, partition: &Partition) -> Option<i32> {
+        self.alias(client.id, term).filter(|(epoch, _)| *epoch == client.epoch)?.1.begun_in(partition)
+    }
+
     /// How the cluster of a term knows a producer.
     pub(super) fn upstream(&self, client: Identity, ids: ProducerIds) -> Identity {
         let own = Identity { id: ids.upstream(client.id), ..client };
@@ -87,13 +106,21 @@ impl Table {
     fn move_open(&mut self, client: Identity, (term, renewal): (i64, Renewal), now: Now) {
         let is_behind =
             |open: Open| open.term != term && ProducerIds::chain_of(open.term) == ProducerIds::chain_of(term);
-        let Some(holder) = self.holder(client).filter(|holder| holder.open.is_some_and(is_behind)) else {
+        // The end of its transaction may be known here, and not to its client.
+        let is_idle = |holder: &Holder| {
+            renewal != Renewal::None
+                && holder.moved_to.is_none()
+                && !matches!(holder.renewal, Renewal::Done(known, _) if known == term)
+        };
+        let Some(holder) =
+            self.holder(client).filter(|holder| holder.open.map_or(is_idle(holder), is_behind))
+        else {
             return;
         };
-        holder.open = Some(Open { term, until: now + holder.timeout });
+        holder.open = holder.open.map(|_| Open { term, until: now + holder.timeout });
         let had_moved = holder.moved_to.take().is_some();
         let freed = holder.set_renewal(renewal);
-        holder.count_resumption(term);
+        holder.count_resumption();
         self.bytes -= freed;
         self.moved -= usize::from(had_moved);
         self.announce_with(client.id, &[], &[]);

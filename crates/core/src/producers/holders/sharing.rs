@@ -318,9 +318,10 @@ impl Holder {
     }
 
     /// Each instance takes this step by itself, with the same result. The transaction counts as a later one, or it would be open twice.
-    pub(super) fn count_resumption(&mut self, term: i64) {
+    pub(super) fn count_resumption(&mut self) {
         let Some(Shared { transaction, renewing, .. }) = self.shared.as_deref_mut() else { return };
-        (transaction.number, transaction.open_in) = (transaction.number.saturating_add(1), Some(term));
+        (transaction.number, transaction.open_in) =
+            (transaction.number.saturating_add(1), self.open.map(|open| open.term));
         *renewing = Renewing {
             version: (renewing.version.0.saturating_add(2), 0),
             renewal: self.renewal,

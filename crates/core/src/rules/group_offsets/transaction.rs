@@ -3,11 +3,12 @@
 //!
 //! Not so in a fleet without peers: after an abort through another instance, pending offsets would be written with a later commit.
 
-use super::{Call, Next, Then, commit::Commit};
+use super::{Call, Next, Then, changed, commit::Commit, entries};
 use crate::{
     Now,
     groups::reported::Reported,
     limits::COMMITTED_WAIT,
+    log::{ClusterId, Entry, Position, Stamp, synchronous::Partition},
     producers::{
         holders::Identity,
         pending::{Offset, Pending},
@@ -54,6 +55,26 @@ impl Commit {
             let pending = Pending { group, member, generation, offsets };
             cx.chain.commits.offsets.add(producer, pending, now);
         }
+    }
+}
+
+impl OneLog {
+    /// The offset and metadata that a standby gets at a failover for what a client has sent in a transaction; `None`: it has no place for that.
+    ///
+    /// The lost cluster may lack this commit, so it is an original, and not older than the copy that was `found`.
+    pub fn recovered_commit(
+        &self,
+        standby: ClusterId,
+        ((topic, index), offset, metadata): &(Partition, i64, String),
+        found: Option<Stamp>,
+    ) -> Option<(i64, String)> {
+        let places = changed(self, topic, *index).filter(|_| *offset >= 0)?.places(standby)?;
+        let (generation, began) = found.map_or((0, 0), |found| (found.generation, found.began));
+        let (generation, at) = (generation.max(self.generation()), Position::from_client(*offset));
+        let stamp = Some(Stamp { generation, home: true, at, began, moves: None });
+        let entry =
+            entries::new(self, (topic, *index), &Entry { offset: places.offset(at.number), stamp }, metadata);
+        Some((entry.int("CommittedOffset"), entry.str("CommittedMetadata").to_owned()))
     }
 }
 

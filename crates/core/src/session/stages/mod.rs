@@ -124,6 +124,7 @@ impl Session {
         request.run(ALL, |r| self.authorize_partitions(r))?;
         request.run(PRODUCE, |r| self.apply_produce_settings(r))?;
         request.run(PRODUCE, |r| self.check_transactional_batches(r))?;
+        request.run_whole(TRANSACTIONS, |r| self.prepare_note(r, cx))?;
         request.run_whole(TRANSACTIONS, |r| self.check_transaction(r))?;
         request.run(PRODUCE, |r| self.protect_batches(r, cx))?;
         request.run_whole(PROTECTED, |r| self.protect_answer(r, cx))?;

@@ -1,6 +1,6 @@
 //! What a standby has to have for an answer. It is read from the frame that the client is about to get, so no way of making one is missed.
 
-use super::{CREATE_PARTITIONS, Entry, Held, requests::DUPLICATE_SEQUENCE_NUMBER};
+use super::{CREATE_PARTITIONS, Entry, Held, notes, requests::DUPLICATE_SEQUENCE_NUMBER};
 use crate::{
     Now,
     limits::{SYNC_DECISION, SYNC_FETCH, SYNC_UNSTABLE_FETCH},
@@ -12,7 +12,7 @@ use crate::{
     session::{ExchangeId, Session, pipeline::exchange::State},
 };
 use pointsman_wire::{
-    ApiKey, Batches,
+    ApiKey, BatchHeader, Batches,
     batch::BatchEvent,
     error::DecodeError,
     record::int64,
@@ -83,10 +83,17 @@ impl Session {
         if !is_alone && topics_with_data(key, &answer).any(is_unplaced) {
             return Err(Unchecked::Unplaced);
         }
+        let note = entry
+            .note
+            .as_ref()
+            .filter(|_| !is_alone && synchronous.has_journal())
+            .and_then(|note| notes::accepted(note, &answer));
         let Some(view) = view else {
             let is_commit = !is_alone && entry.committer.is_some() && answer.i16("ErrorCode") == 0;
             let producer = self.exchange_of(id).and_then(|of| of.scan.ends_for).filter(|_| is_commit);
-            let Some(producer) = producer else { return Ok(Checked::Leaves) };
+            let Some(producer) = producer else {
+                return note.map_or(Ok(Checked::Leaves), |_| Err(Unchecked::Unplaced));
+            };
             self.virtual_cluster.home().commits.asked(producer);
             return Err(Unchecked::Unplaced);
         };
@@ -98,11 +105,12 @@ impl Session {
         let scan = &self.exchange_of(id).ok_or(Unchecked::Unplaced)?.scan;
         let timeout = synchronous.copy.synchronous.timeout;
         let until = now + if Rule::Decision.holds() { timeout + SYNC_DECISION } else { timeout / 2 };
-        let needs_standby = matches!(key, ApiKey::PRODUCE | ApiKey::END_TXN);
+        let needs_standby = key == ApiKey::PRODUCE || entry.committer.is_some();
         let mut held = Held { term: synchronous.term, since: now, until, needs_standby, ..Held::default() };
         let reading = Reading { session: self, synchronous: &synchronous, cx: &cx, answer: &answer };
         match key {
             _ if is_alone => {}
+            _ if note.is_some() && entry.committer.is_none() => held.job = note.map(Job::Note),
             // A copy never ends amid a batch.
             ApiKey::PRODUCE if Rule::Acknowledgement.holds() => {
                 held.needs = reading.needs(PRODUCED, |of, _| of.int("BaseOffset").saturating_add(1));
@@ -110,9 +118,21 @@ impl Session {
                 held.needs.retain(|need| {
                     need.number > 0 || entry.duplicates.iter().all(|(known, _)| *known != need.of.0)
                 });
+                if synchronous.has_journal() && topics_with_data(key, &answer).next().is_some() {
+                    held.job = notes::of_produce(scan, &cx).map(Job::Note);
+                    held.needs.retain(|_| held.job.is_none() || Rule::Flush.holds());
+                }
+            }
+            ApiKey::FETCH if synchronous.has_journal() && Rule::Watermark.holds() => {
+                (held.needs, held.until) =
+                    (reading.needs(FETCHED, |entry, _| decided_end(entry)), now + SYNC_FETCH);
             }
             ApiKey::FETCH if Rule::Watermark.holds() => reading.fetch(&mut held),
             ApiKey::SHARE_FETCH => {
+                // It names no high watermark, so a barrier finds the markers.
+                let needs_markers = synchronous.has_journal()
+                    && reading.partitions(FETCHED).any(|(_, entry)| has_transaction(entry));
+                held.job = needs_markers.then_some(Job::Offsets);
                 held.needs =
                     reading.needs(FETCHED, |of, open| open.map_or(end(of), |open| open.number(end(of))));
             }
@@ -128,7 +148,7 @@ impl Session {
             ApiKey::END_TXN if answer.i16("ErrorCode") == 0 && Rule::Transaction.holds() => {
                 // An abort has no committer.
                 let Some(committer) = entry.committer else { return Ok(Checked::Leaves) };
-                held.job = Some(Job::Transaction(committer));
+                held.job = Some(note.map_or(Job::Transaction(committer), Job::Note));
                 // If the client gets no answer, it must not conclude that the transaction was aborted.
                 cx.chain.commits.asked(scan.ends_for.ok_or(Unchecked::Unplaced)?);
             }
@@ -158,11 +178,16 @@ impl Session {
             for entry in topic.structs_mut(FETCHED[1]) {
                 let of = self.identified((name.clone(), entry.i32(FETCHED[2])));
                 let epoch = self.leader_epoch(&of.0);
-                let marks = synchronous
-                    .awaited_marks()
-                    .map(|marks| if marks.note_epoch(&of, epoch) { -1 } else { marks.copied(&of) });
+                let marks = synchronous.awaited_marks().map(|marks| match marks.note_epoch(&of, epoch) {
+                    true => -1,
+                    false if marks.copied(&of) < decided_end(entry) => marks.relied_on(&of),
+                    false => marks.copied(&of),
+                });
                 let copied = marks.min().unwrap_or(OPEN);
-                let copied = copied.max(open_span(&of.0, &cx).map_or(0, |open| open.first));
+                // A replayed transaction begins before the open span, and ends in it.
+                let open = open_span(&of.0, &cx)
+                    .filter(|_| !synchronous.has_journal() || decided_end(entry) == end(entry));
+                let copied = copied.max(open.map_or(0, |open| open.first));
                 let cut = batches(entry).find(|(_, end)| *end > copied);
                 if let Some(records) = cut.and_then(|(at, _)| Some(entry.bytes("Records")?.slice(..at))) {
                     entry.set("Records", records);
@@ -298,6 +323,18 @@ fn open_span<'a>((topic, index): &Partition, cx: &Context<'a>) -> Option<&'a Spa
 /// The number behind the last complete batch of a partition, or 0.
 fn end(entry: &Struct) -> i64 {
     batches(entry).last().map_or(0, |(_, end)| end)
+}
+
+/// The same with the markers that decide them. A reader learns of a commit before it gets to its marker.
+fn decided_end(entry: &Struct) -> i64 {
+    let watermark = if has_transaction(entry) { entry.int("HighWatermark").max(0) } else { 0 };
+    end(entry).max(Position::from_client(watermark).number)
+}
+
+fn has_transaction(entry: &Struct) -> bool {
+    let records = entry.bytes("Records").map_or(&[][..], |records| &records[..]);
+    batches(entry)
+        .any(|(at, _)| BatchHeader::parse(&records[at..]).is_some_and(|header| header.is_transactional()))
 }
 
 /// Where each complete batch begins in the records of a partition, and the number behind it.

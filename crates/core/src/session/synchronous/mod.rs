@@ -4,6 +4,7 @@
 //! go on without a standby: at its deadline the client gets an error and retries.
 
 mod answers;
+mod notes;
 mod replay;
 mod requests;
 
@@ -18,6 +19,7 @@ use crate::{
     limits::SYNC_DECISION,
     log::{
         Rule,
+        journal::Note,
         synchronous::{Errand, Job, Marks, Need, Partition, PartitionId, Synchronous},
     },
     observe::metrics::CloseReason,
@@ -63,6 +65,8 @@ struct Entry {
     created: Vec<Partition>,
     /// The id on the active cluster of a producer that commits.
     committer: Option<i64>,
+    /// For the journal, if the request succeeds.
+    note: Option<Box<Note>>,
     /// `None`: there is no answer yet.
     held: Option<Held>,
 }
@@ -104,7 +108,7 @@ impl Awaiting {
 
     /// Whether a switch would leave the outcome of a transaction in doubt.
     pub(super) fn has_commit(&self) -> bool {
-        self.held().any(|held| matches!(held.job, Some(Job::Transaction(_))))
+        self.entries.values().any(|entry| entry.committer.is_some() && entry.held.is_some())
     }
 }
 
@@ -245,7 +249,9 @@ impl Session {
         let Some(exchange) = self.exchange_of(id) else { return };
         match (exchange.rule.key, exchange.scan.ends_for, self.synchronous()) {
             (ApiKey::PRODUCE, _, Some(of)) => of.waits.add(now.saturating_sub(held.since)),
-            (ApiKey::END_TXN, Some(producer), _) => self.virtual_cluster.home().commits.settled(producer),
+            (ApiKey::END_TXN, Some(producer), _) if held.needs_standby => {
+                self.virtual_cluster.home().commits.settled(producer)
+            }
             _ if held.has_unstable => self.release_copied(id, now, out),
             _ => {}
         }
@@ -317,6 +323,7 @@ impl Session {
                 }
                 let mut needs = held.needs.iter();
                 if key == Some(ApiKey::PRODUCE)
+                    && held.job.is_none()
                     && term == Some(held.term + 1)
                     && needs.all(|need| self.has_kept(&need.of.0, need.number))
                 {

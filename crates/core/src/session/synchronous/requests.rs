@@ -72,6 +72,11 @@ impl Session {
     ) {
         let id = request.id;
         let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
+        // The journal has to know of a transaction's other topics too.
+        if synchronous.has_journal() && scan.partitions.iter().any(|batch| batch.transactional) {
+            self.awaiting.entries.entry(id).or_default();
+        }
+        let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
         if !scan.topics.iter().any(|topic| may_cover(synchronous, topic))
             || !request.form.acks(scan).starts_with(&[0xff; 2])
         {
@@ -125,7 +130,8 @@ impl Session {
             ApiKey::FETCH => covered > 0 || (scan.fetch.in_session() && self.awaiting.has_read),
             ApiKey::LIST_OFFSETS => {
                 // The copy ends at the last stable offset, and so does the log for every reader.
-                if covered == scan.topics.len() && request.version >= 2 && !synchronous.awaited.is_empty() {
+                let ends_there = !synchronous.awaited.is_empty() && !synchronous.has_journal();
+                if covered == scan.topics.len() && request.version >= 2 && ends_there {
                     request.form.body()[ISOLATION_AT] = 1;
                 }
                 covered > 0
@@ -142,6 +148,7 @@ impl Session {
         };
         if matters {
             self.awaiting.has_read |= request.key == ApiKey::FETCH;
+            entry.note = self.awaiting.entries.remove(&request.id).and_then(|before| before.note);
             self.awaiting.entries.insert(request.id, Box::new(entry));
         }
         Ok(())

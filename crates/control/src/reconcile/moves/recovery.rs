@@ -1,0 +1,128 @@
+//! Between the fence of a failover and its logs, a standby with a journal replays that.
+
+use super::super::{chain::Chain, events::Event, reconciler::Reconciler};
+use crate::replication::{Recovered, Recovery};
+use pointsman_core::{
+    failover::moves::{Kind, Move, Step},
+    log::ReplayStage,
+    observe::status::{Interrupted, InterruptedTransaction},
+};
+use std::{sync::Arc, time::Duration};
+
+/// Pause after a failure.
+const RETRY: Duration = Duration::from_secs(1);
+
+impl Chain {
+    fn needs_recovery(&self) -> bool {
+        let Some((logs, active)) = self.one_log.as_ref().zip(self.machine.active()) else { return false };
+        self.copy.synchronous.journal
+            && !logs.is_on(active)
+            && logs.moving.is_none_or(|moving| moving.kind() != Kind::Switch)
+            && self.in_sync_since(active).is_some()
+            && self.accepted_replay().is_none()
+    }
+
+    /// The history says which transactions go on. The copier aborts their other halves by that list.
+    fn record_recovery(&mut self, Recovered { replay, continued, .. }: &Recovered) {
+        let Some((logs, switch)) = self.one_log.as_ref().zip(self.switches.front_mut()) else { return };
+        let mut all = switch.interrupted.take().map(|list| list.transactions.to_vec()).unwrap_or_default();
+        all.retain(|open| !continued.contains(&open.transactional_id));
+        let open = replay.transactions.iter().filter(|open| continued.contains(&open.name));
+        all.extend(open.map(|open| InterruptedTransaction {
+            until_ms: open.until_ms,
+            transactional_id: open.name.clone(),
+            producer_id: open.source.producer.0,
+            producer_epoch: open.source.producer.1,
+            in_doubt: false,
+            continued: true,
+        }));
+        switch.interrupted = Interrupted::new(&logs.name(replay.from), all);
+        Interrupted::trim(self.switches.iter_mut());
+    }
+}
+
+impl Reconciler {
+    /// Ends a recovery whose failover is no longer this instance's.
+    pub(in super::super) fn check_recovery(&mut self, at: usize) {
+        let (is_needed, since) =
+            (!self.follows() && self.chains[at].needs_recovery(), self.chains[at].machine.since());
+        if let Some(logs) = &mut self.chains[at].one_log {
+            logs.copiers
+                .recovery
+                .take_if(|(own, recovery)| !is_needed || *own != since || !recovery.has_permit());
+        }
+    }
+
+    /// Whether the logs have to wait. It begins the recovery if it can.
+    pub(in super::super) fn awaits_recovery(&mut self, at: usize) -> bool {
+        self.check_recovery(at);
+        let is_needed = self.chains[at].needs_recovery();
+        if is_needed {
+            self.start_recovery(at);
+        }
+        is_needed
+    }
+
+    fn start_recovery(&mut self, at: usize) -> Option<()> {
+        let (chain, now) = (&self.chains[at], self.around.clock.now());
+        let logs = chain.one_log.as_ref().filter(|logs| logs.copiers.recovery.is_none())?;
+        let (active, since) = (chain.machine.active()?, chain.machine.since());
+        let source = self.sides(at).find(|side| logs.is_home(&side.cluster.name))?;
+        let target = self.sides(at).find(|side| side.cluster.name == *active)?;
+        let (around, producers) =
+            (self.around_copier(at)?, self.producers(at, chain.machine.term().saturating_sub(1))?);
+        let stopped = logs.copiers.to(active).map(crate::replication::Copier::stop);
+        let stopped = async move {
+            if let Some(stopped) = stopped {
+                stopped.await;
+            }
+        };
+        let (id, events) = (chain.id.clone(), self.events.clone());
+        let report = move |outcome| events.send(Event::Recovered(id, since, Box::new(outcome)));
+        let logs = self.chains[at].one_log.as_mut()?;
+        logs.copiers.recovery =
+            Some((since, Recovery::start(([source, target], around), producers, stopped, report)));
+        logs.moving.get_or_insert_with(|| Move::new(Kind::Failover, Step::Fence, since, now));
+        Some(())
+    }
+
+    pub(in super::super) fn on_recovered(
+        &mut self,
+        at: usize,
+        since: u64,
+        outcome: Result<Recovered, String>,
+    ) {
+        self.check_recovery(at);
+        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+        if logs.copiers.recovery.take_if(|(own, _)| *own == since).is_none() {
+            return;
+        }
+        let recovered = match outcome {
+            Ok(recovered) => recovered,
+            Err(why) => {
+                let why = format!("the journal cannot be replayed: {why}");
+                tracing::error!(
+                    virtual_cluster = id.name(),
+                    "clients wait, because {why}; to go on without its records, turn copy.synchronous.journal off"
+                );
+                (logs.fault, logs.switch_at) = (Some(why.clone()), self.around.clock.now() + RETRY);
+                return self.revert_switch(at, why);
+            }
+        };
+        for (name, why) in &recovered.aborted {
+            tracing::warn!(virtual_cluster = id.name(), transaction = ?name, "the failover aborts an open transaction: {why}");
+        }
+        tracing::info!(
+            virtual_cluster = id.name(),
+            "the journal is replayed, and {} open transactions go on",
+            recovered.continued.len()
+        );
+        let topics = Arc::make_mut(&mut logs.topics);
+        topics.set_replay(ReplayStage::Accepted, Some(&recovered.replay));
+        if recovered.aborted.is_empty() {
+            topics.note_handover(recovered.replay.term);
+        }
+        self.chains[at].record_recovery(&recovered);
+        self.switch_logs(at);
+    }
+}

@@ -1,0 +1,163 @@
+//! Serves the answers that wait for a note.
+//!
+//! The end of a transaction is noted after its markers and its offsets. Only then does its producer begin the next one, so the journal never
+//! mixes two.
+
+use super::{
+    super::{markers::await_markers, until},
+    IDLE, Standby,
+    index::Appender,
+};
+use crate::replication::{
+    brokers::Brokers,
+    link::{Fault, Vote},
+};
+use pointsman_core::log::{
+    Rule,
+    journal::{Event, Note, Phase, Producer},
+    synchronous::{Errand, Job},
+};
+use pointsman_core::producers::commits::DEFAULT_TIMEOUT_MS;
+use std::sync::{Arc, Weak};
+use tokio::{sync::Mutex, time::timeout};
+use tokio_util::sync::DropGuard;
+
+struct Notary {
+    standby: Standby,
+    appender: Appender,
+    source: Mutex<Brokers>,
+}
+
+/// Each errand has a task, which ends with it.
+pub(super) async fn run(standby: Standby) {
+    let (Standby { link, marks, .. }, mut seen) = (&standby, 0);
+    let (appender, source) = (Appender::start(&standby), Brokers::new(&link.source).into());
+    let notary = Arc::new(Notary { standby: standby.clone(), appender, source });
+    let mut running = Vec::<(Weak<Errand>, DropGuard)>::new();
+    loop {
+        running.retain(|(errand, _)| errand.strong_count() > 0);
+        for errand in marks.errands() {
+            let (Job::Note(note), weak) = (&errand.job, Arc::downgrade(&errand)) else { continue };
+            if running.iter().any(|(known, _)| known.ptr_eq(&weak)) {
+                continue;
+            }
+            let (tasks, notary, note) = (link.around.tasks.child(), notary.clone(), Note::clone(note));
+            running.push((weak.clone(), tasks.stop.clone().drop_guard()));
+            tasks.spawn(Box::pin(async move {
+                notary.serve(note).await;
+                weak.upgrade().inspect(|errand| errand.finish());
+            }));
+        }
+        let _ = timeout(IDLE, until(|waker| marks.has_news(&mut seen, waker))).await;
+    }
+}
+
+impl Notary {
+    async fn serve(&self, mut note: Note) {
+        let journal = &self.standby.link.journal;
+        match note.event {
+            Event::Wrote(_) if journal.read(|journal| journal.knows(&note)) => return,
+            Event::Offsets(_) if !Rule::Pending.holds() => return,
+            Event::Added(_) | Event::Wrote(_) | Event::Offsets(_) => {
+                drop(timeout(self.standby.timeout() / 4, self.describe(&mut note)).await)
+            }
+            Event::Ended(phase, _) => note.event = Event::Ended(phase, self.await_end(&note, phase).await),
+            Event::Replaced(_) => {
+                let Some((former, began)) = self.subject(&note).await else { return };
+                // The successor goes on from what the coordinator has made of the last transaction.
+                self.await_seal(former).await;
+                if journal.read(|journal| journal.due_offsets(former.0).any(|offsets| !offsets.is_empty())) {
+                    self.complete(vec![Job::Transaction(former.0)]).await;
+                }
+                note.event = Event::Replaced(Some(began));
+            }
+            Event::Adopted(_) | Event::Abandoned => {}
+        }
+        self.appender.enter(Some(note)).await;
+    }
+
+    /// Its producer and its `began`. Other instances may have noted it a moment ago.
+    async fn subject(&self, note: &Note) -> Option<(Producer, i64)> {
+        self.appender.enter(None).await;
+        self.standby
+            .link
+            .journal
+            .read(|journal| journal.subject(note).map(|known| (known.producer, known.began)))
+    }
+
+    /// Returns the `began` of the transaction, when the standby has its outcome.
+    async fn await_end(&self, note: &Note, phase: Phase) -> Option<i64> {
+        let (link, id) = (&self.standby.link, note.producer.0);
+        let is_in_sync = self.standby.present().in_sync.contains(&link.target.id);
+        let began = self.subject(note).await.map(|(_, began)| began);
+        // Only a barrier finds what has not waited: batches in flight at an abort, and all from before the standby has joined.
+        if phase == Phase::Aborted || began.is_none() || !is_in_sync {
+            self.complete(vec![Job::Transaction(id)]).await;
+            self.await_seal(note.producer).await;
+            // The leader may have adopted it meanwhile.
+            return if began.is_none() && !is_in_sync {
+                self.subject(note).await.map(|(_, began)| began)
+            } else {
+                began
+            };
+        }
+        self.await_seal(note.producer).await;
+        let commits = link.journal.read(|journal| {
+            let groups = journal.due_offsets(id).flatten().map(|(group, offsets)| {
+                let logs = offsets.iter().map(|(log, ..)| log.clone());
+                Job::Commit(group.clone(), logs.filter(|(topic, _)| link.covers(topic)).collect())
+            });
+            Vec::from_iter(groups)
+        });
+        if !commits.is_empty() {
+            let are_visible = await_markers(&mut *self.source.lock().await, &[id]).await == Ok(true);
+            self.complete(if are_visible { commits } else { vec![Job::Transaction(id)] }).await;
+        }
+        began
+    }
+
+    /// Waits for the markers of a producer. That counts against the standby only while the active cluster answers a barrier.
+    async fn await_seal(&self, producer: Producer) {
+        let (standby, journal) = (&self.standby, &self.standby.link.journal);
+        let sealed = || journal.until(move |journal| !journal.has_open(producer));
+        while timeout(standby.timeout() / 2, sealed()).await.is_err() {
+            self.complete(vec![Job::Transaction(producer.0)]).await;
+            if timeout(standby.timeout() / 2, sealed()).await.is_err() {
+                standby.vote(Vote::Behind(format!("the journal lacks a marker of producer {}", producer.0)));
+            }
+        }
+    }
+
+    async fn complete(&self, jobs: Vec<Job>) {
+        for errand in Vec::from_iter(jobs.into_iter().map(|job| self.standby.marks.ask(job))) {
+            until(|waker| errand.is_done(Some(waker))).await;
+        }
+    }
+
+    /// After a restart, sessions know neither the time-out of a producer nor the transactional id of its batches.
+    async fn describe(&self, note: &mut Note) -> Result<(), Fault> {
+        let id = note.producer.0;
+        let is_known = self
+            .standby
+            .link
+            .journal
+            .read(|journal| journal.transactions.get(&id).is_some_and(|known| known.name.is_some()));
+        if note.name.is_some() && (is_known || note.timeout_ms != DEFAULT_TIMEOUT_MS) {
+            return Ok(());
+        }
+        let mut source = self.source.lock().await;
+        for node in source.side.nodes() {
+            let (side, mut admin) = source.admin(node).await?;
+            if let Some(((name, _), ongoing)) = side
+                .ask(admin.all_ongoing(&[id]))
+                .await?
+                .into_iter()
+                .find(|((_, own), _)| *own == note.producer)
+            {
+                (note.name, note.timeout_ms) = (Some(name), ongoing.timeout_ms);
+                break;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,100 @@
+//! The group offsets of open transactions, on their way to the standby. No coordinator shows them, so a planned switch needs the journal too.
+
+use super::{
+    super::offsets::{ByGroup, Coordinators},
+    topic::{INDEX, Partition},
+};
+use crate::{
+    kafka::{
+        Log,
+        admin::groups::{Commit, Commits},
+    },
+    replication::{
+        commits::entry,
+        link::{Fault, Link},
+        replay::denied,
+    },
+};
+use pointsman_core::log::{
+    ReplayedTransaction,
+    journal::{Entry, GroupOffsets, Phase, Producer, Transaction},
+};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// During a fence: those of each transaction that the journal knows and that can go on.
+pub(in crate::replication) async fn known(
+    link: &Arc<Link>,
+) -> Result<BTreeMap<Producer, GroupOffsets>, Fault> {
+    if !link.has_journal()
+        || !link.view().synchronous.is_some_and(|present| present.in_sync.contains(&link.target.id))
+    {
+        return Ok(BTreeMap::new());
+    }
+    Partition::new(link, INDEX).enter(&Entry::Notes(Vec::new())).await?;
+    Ok(link.journal.read(|journal| {
+        let open = journal.transactions.values().filter(|known| {
+            journal.is_complete && known.phase == Phase::Open && obstacle(link, known).is_none()
+        });
+        open.map(|known| (known.producer, known.offsets.clone())).collect()
+    }))
+}
+
+/// Adds them to transactions on the standby.
+pub(in crate::replication) async fn write(
+    link: Arc<Link>,
+    all: Vec<(ReplayedTransaction, GroupOffsets)>,
+) -> Result<(), Fault> {
+    let mut target = Coordinators::new(&link.target);
+    for (open, offsets) in all.into_iter().filter(|(_, offsets)| !offsets.is_empty()) {
+        let (name, producer, groups) =
+            (&*open.name, open.target.producer, Vec::from_iter(offsets.keys().cloned()));
+        let found = target.read(&groups, false).await?;
+        let (side, mut coordinator) =
+            target.brokers.transaction_coordinator(name).await?.ok_or_else(|| denied(&link, name))?;
+        let _writing = link.begin_write().await;
+        for group in &groups {
+            side.ask(coordinator.add_group(name, producer, group)).await?;
+        }
+        for (group, commits) in translated(&link, &offsets, &found) {
+            let (side, mut any) = target.brokers.controller().await?;
+            let node = side.ask(any.coordinator(&group)).await?;
+            let (side, mut coordinator) = target.brokers.admin(node).await?;
+            side.ask(coordinator.commit_in_transaction(name, producer, &group, &commits)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Why a transaction cannot go on on the standby.
+pub(super) fn obstacle(link: &Link, known: &Transaction) -> Option<String> {
+    let view = link.view();
+    let is_lacking = |(topic, _): &&Log| !link.covers(topic) || !(view.wants)(topic);
+    let offsets = known.offsets.values().flatten();
+    let unplaced = offsets
+        .clone()
+        .find(|offset| view.published.recovered_commit(link.target.id, offset, None).is_none());
+    let lacking = known.partitions.iter().chain(offsets.map(|offset| &offset.0)).find(is_lacking);
+    lacking
+        .or(unplaced.map(|offset| &offset.0))
+        .map(|(topic, _)| format!("topic {topic} has no synchronous copy"))
+}
+
+pub(super) fn exists(link: &Link, (topic, index): &Log) -> bool {
+    let count =
+        link.target.cluster.topology.load().topics.get(topic).map_or(0, |topic| topic.partitions.len());
+    usize::try_from(*index).is_ok_and(|index| index < count)
+}
+
+/// Groups without an offset are left out.
+pub(super) fn translated(link: &Link, offsets: &GroupOffsets, found: &ByGroup<Commits>) -> ByGroup<Commits> {
+    let (published, mut all) = (link.view().published, ByGroup::<Commits>::new());
+    for (group, offsets) in offsets {
+        for sent @ (log, ..) in offsets.iter().filter(|(log, ..)| link.covers(&log.0) && exists(link, log)) {
+            let stamp = found.get(group).and_then(|found| entry(found.get(log)?.clone())?.0.stamp);
+            if let Some((offset, metadata)) = published.recovered_commit(link.target.id, sent, stamp) {
+                all.entry(group.clone()).or_default().insert(log.clone(), Commit { offset, metadata });
+            }
+        }
+    }
+    all
+}

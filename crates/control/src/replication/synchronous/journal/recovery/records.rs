@@ -1,0 +1,177 @@
+//! Writes what the journal has behind each copy.
+
+use super::{
+    super::topic::{DATA, Partition},
+    in_parallel,
+};
+use crate::{
+    kafka::Log,
+    replication::{
+        brokers::Brokers,
+        link::{Change, Fault, Link},
+        replay::{Transactions, send},
+    },
+};
+use bytes::Bytes;
+use pointsman_core::{
+    limits::{COPY_FETCH_BYTES, REPLAY_WINDOW},
+    log::{
+        OPEN, Replay, Stage,
+        copy::{Cursor, Fetched, ReplayedBatch},
+        journal::{Journal, Parts, Tail},
+    },
+};
+use std::{collections::BTreeMap, mem::take, sync::Arc};
+
+/// The size of merged batches: the default `batch.size` of producers, which any topic takes.
+const BATCH_BYTES: usize = 16 << 10;
+
+pub(super) type Rests = BTreeMap<Log, Rest>;
+
+/// What the copy of a partition lacks.
+pub(super) struct Rest {
+    /// Its offsets are those that are not packed yet.
+    pub(super) tail: Tail,
+    cursor: Cursor,
+    packed: Vec<ReplayedBatch>,
+}
+
+/// Whether the standby still has the topic that a tail was begun for, and the log has not changed.
+pub(super) fn is_current(link: &Link, log: &Log, tail: &Tail) -> bool {
+    let (view, topology) = (link.view(), link.target.cluster.topology.load());
+    tail.is_of(link.log(log).open())
+        && topology.topics.get(&log.0).is_some_and(|topic| view.topics.identity(topic) == tail.ids()[1])
+        && !view.topics.awaits_deletion(link.target.id, &log.0)
+}
+
+/// With the places that hide them until the failover is stored.
+pub(super) async fn find(link: &Link, journal: &Journal) -> Result<(Rests, Vec<Change>), Fault> {
+    let used =
+        journal.tails.iter().filter(|(log, tail)| !tail.offsets.is_empty() && is_current(link, log, tail));
+    let logs = Vec::from_iter(used.map(|(log, _)| log.clone()));
+    let mut found = Brokers::new(&link.target).offsets(&logs).await;
+    let (mut rests, mut changes) = (Rests::new(), Vec::new());
+    for log in logs {
+        let (offsets, before) = (link.target.part(found.remove(&log).map(Ok))?, link.log(&log));
+        let mut tail = journal.tails[&log].clone();
+        let Some(places) =
+            before.places(link.target.id).filter(|places| places.is_whole && places.open().is_some())
+        else {
+            continue;
+        };
+        let first = places.end(offsets.end).min(places.diverged.unwrap_or(OPEN));
+        // No answer has relied on a tail that the copy has not reached.
+        if !matches!(places.stage(), Stage::Following | Stage::Void(_)) || !tail.numbers().contains(&first) {
+            continue;
+        }
+        let cursor = Cursor { offset: offsets.end, run: None, shift: first - offsets.end };
+        let mut after = if places.shift() == Some(cursor.shift) {
+            places.clone()
+        } else {
+            places.continued(first, first, &offsets)
+        };
+        (after.diverged, after.is_void, tail.offsets.start) = (Some(first), true, first - tail.shift());
+        rests.insert(log.clone(), Rest { tail, cursor, packed: Vec::new() });
+        changes.push(Change {
+            log,
+            clusters: [link.source.id, link.target.id],
+            before,
+            kept: 0..OPEN,
+            after: Some(after),
+        });
+    }
+    Ok((rests, changes))
+}
+
+pub(super) fn are_hidden(link: &Link, rests: &Rests) -> bool {
+    rests.iter().all(|(log, Rest { tail, cursor, .. })| {
+        let stored = link.log(log).places(link.target.id).map(|places| (places.stage(), places.shift()));
+        stored == Some((Stage::Void(tail.numbers().start), Some(cursor.shift)))
+    })
+}
+
+/// Reads the data once, and holds about [`COPY_FETCH_BYTES`] of them.
+pub(super) async fn write(
+    link: &Arc<Link>,
+    journal: &Journal,
+    mut rests: Rests,
+    replay: &Replay,
+) -> Result<(), Fault> {
+    let transactions = Arc::new(Transactions::from_iter(
+        replay.transactions.iter().map(|open| (open.source.producer.0, open.clone())),
+    ));
+    let (mut data, mut held) = (Partition::new(link, DATA), 0);
+    let damaged = || Fault::Lasting("a part of it is lost".into());
+    for mut offsets in journal.data.clone() {
+        while !offsets.is_empty() && !is_done(&rests) {
+            for record in data.read_some(&mut offsets).await? {
+                for (log, batches) in Parts::decode(record.value).ok_or_else(damaged)?.0 {
+                    if let Some(rest) = rests.get_mut(&log).filter(|rest| rest.tail.born <= record.offset) {
+                        held += rest.pack(link, (replay.term, &log), batches, &transactions)?;
+                    }
+                }
+            }
+            if held >= COPY_FETCH_BYTES {
+                held = 0;
+                flush(link, &mut rests, &transactions).await?;
+            }
+        }
+    }
+    flush(link, &mut rests, &transactions).await?;
+    is_done(&rests).then_some(()).ok_or_else(damaged)
+}
+
+fn is_done(rests: &Rests) -> bool {
+    rests.values().all(|rest| rest.tail.offsets.is_empty())
+}
+
+impl Rest {
+    /// Returns the bytes that it has taken.
+    fn pack(
+        &mut self,
+        link: &Link,
+        source: (u32, &Log),
+        records: Bytes,
+        transactions: &Transactions,
+    ) -> Result<usize, Fault> {
+        let (Self { tail, cursor, packed }, mut fetched) = (self, Fetched { records, ..Fetched::default() });
+        let copied = fetched
+            .batches()?
+            .iter()
+            .take_while(|batch| batch.end() <= tail.offsets.start)
+            .map(|batch| batch.bytes.len())
+            .sum();
+        drop(fetched.records.split_to(copied));
+        if let Some((synchronous, _)) = &link.synchronous {
+            synchronous.recent.note(source, &tail.span(), &fetched, link.now());
+        }
+        let (alias, before) = (|id| Some(transactions.get(&id)?.target.producer), cursor.offset);
+        packed.append(&mut tail.unstable.pack(
+            (&fetched, tail.offsets.clone()),
+            (&mut *cursor, BATCH_BYTES),
+            alias,
+        )?);
+        tail.offsets.start += cursor.offset - before;
+        Ok(fetched.records.len())
+    }
+}
+
+async fn flush(link: &Arc<Link>, rests: &mut Rests, transactions: &Arc<Transactions>) -> Result<(), Fault> {
+    let due = rests.iter_mut().filter(|(_, rest)| !rest.packed.is_empty());
+    let due = Vec::from_iter(due.map(|(log, rest)| (log.clone(), take(&mut rest.packed))));
+    in_parallel(due, |some| send_all(link.clone(), some, transactions.clone())).await.map(drop)
+}
+
+async fn send_all(
+    link: Arc<Link>,
+    due: Vec<(Log, Vec<ReplayedBatch>)>,
+    transactions: Arc<Transactions>,
+) -> Result<(), Fault> {
+    let mut target = Brokers::new(&link.target);
+    for (log, batches) in due {
+        for window in batches.chunks(REPLAY_WINDOW) {
+            send(&link, &mut target, (&log, window), &transactions).await?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! Reads the active cluster for the journal, up to its high watermarks.
+
+use super::{IDLE, Standby};
+use crate::{
+    kafka::{CallError, Log, admin::records::Results},
+    replication::{
+        brokers::Brokers,
+        link::{Fault, Link},
+    },
+    tasks::Tasks,
+};
+use pointsman_core::{
+    limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES},
+    log::{copy::Fetched, journal::Tail},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+pub(super) const OFFSET_OUT_OF_RANGE: i16 = 1;
+
+/// By leader: partitions, each with an offset.
+type Wanted = BTreeMap<i32, Vec<(Log, i64)>>;
+
+pub(super) struct Source {
+    standby: Standby,
+    each: BTreeMap<i32, Brokers>,
+    /// Where further records wake the writer.
+    ends: watch::Sender<Wanted>,
+    watched: BTreeSet<i32>,
+    tasks: Tasks,
+}
+
+impl Source {
+    pub(super) fn new(standby: &Standby) -> Self {
+        let (each, ends, watched) = Default::default();
+        Self { standby: standby.clone(), each, ends, watched, tasks: standby.link.around.tasks.child() }
+    }
+
+    /// One Fetch to each leader, all at once. The partitions of a silent one are left out. `is_probe`: their records do not matter.
+    pub(super) async fn fetch(&mut self, wanted: Vec<(Log, i64)>, is_probe: bool) -> Results<Fetched> {
+        let (wanted, mut fetches, mut found) = (self.by_leader(wanted), JoinSet::new(), Results::new());
+        let bytes =
+            if is_probe { [1; 2] } else { [COPY_PARTITION_BYTES, COPY_FETCH_BYTES / wanted.len().max(4)] };
+        let bytes = bytes.map(|bytes| i32::try_from(bytes).unwrap_or(i32::MAX));
+        for (node, wanted) in wanted {
+            let mut brokers =
+                self.each.remove(&node).unwrap_or_else(|| Brokers::new(&self.standby.link.source));
+            fetches.spawn(timeout(
+                self.standby.timeout() / 2,
+                Box::pin(async move {
+                    let (side, mut admin) = brokers.admin(node).await?;
+                    let answers = side.ask(admin.fetch(&wanted, bytes, false)).await?;
+                    Ok::<_, Fault>((node, brokers, answers))
+                }),
+            ));
+        }
+        while let Some(ended) = fetches.join_next().await {
+            let Ok(Ok(Ok((node, brokers, answers)))) = ended else { continue };
+            self.each.insert(node, brokers);
+            found.extend(answers.into_iter().map(|(log, answer)| (log, answer.map(Fetched::from))));
+        }
+        found
+    }
+
+    /// Whether the present leader has the last batch of a tail, and so all before it; `None`: it does not say.
+    pub(super) async fn still_has(&mut self, log: &Log, tail: &Tail) -> Option<bool> {
+        if tail.offsets.is_empty() {
+            // The survey compares the copy.
+            return Some(true);
+        }
+        match self.fetch(vec![(log.clone(), tail.offsets.end - 1)], true).await.remove(log)? {
+            Ok(fetched) => {
+                Some(Some(fetched.batches().ok()?.first()?.header.partition_leader_epoch) == tail.last_epoch)
+            }
+            Err(error) => matches!(error, CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }).then_some(false),
+        }
+    }
+
+    /// A Fetch that waits cannot be ended early, so each broker has a task for that.
+    pub(super) fn watch(&mut self, ends: Vec<(Log, i64)>) {
+        let ends = self.by_leader(ends);
+        for node in ends.keys().filter(|node| self.watched.insert(**node)) {
+            self.tasks.spawn(Box::pin(watch_broker(self.standby.link.clone(), *node, self.ends.subscribe())));
+        }
+        self.ends.send_replace(ends);
+    }
+
+    fn by_leader(&self, all: Vec<(Log, i64)>) -> Wanted {
+        let mut wanted = Wanted::new();
+        for (log, offset) in all {
+            if let Ok(node) = self.standby.link.source.leader(&log) {
+                wanted.entry(node).or_default().push((log, offset));
+            }
+        }
+        wanted
+    }
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        self.tasks.stop.cancel();
+    }
+}
+
+async fn watch_broker(link: Arc<Link>, node: i32, mut ends: watch::Receiver<Wanted>) {
+    let mut brokers = Brokers::new(&link.source);
+    loop {
+        let wanted = ends.borrow_and_update().get(&node).cloned().unwrap_or_default();
+        if !wanted.is_empty() {
+            let begun = link.now();
+            if has_records(&mut brokers, node, &wanted).await != Ok(true) {
+                // A broker answers at once if one partition has an error.
+                sleep((begun + IDLE / 10).saturating_sub(link.now())).await;
+                continue;
+            }
+            link.journal.due.notify_one();
+        }
+        if ends.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn has_records(brokers: &mut Brokers, node: i32, wanted: &[(Log, i64)]) -> Result<bool, Fault> {
+    let (side, mut admin) = brokers.admin(node).await?;
+    let answers =
+        side.ask(admin.await_records(wanted, [1; 2], false, IDLE.subsec_millis().cast_signed())).await?;
+    Ok(answers.into_values().flatten().any(|entry| !Fetched::from(entry).records.is_empty()))
+}

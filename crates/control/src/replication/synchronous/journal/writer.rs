@@ -1,0 +1,394 @@
+//! Writes the data and the seals. Each round begins from the index, so an error or another leader only repeats work.
+
+use super::{
+    super::{markers::await_all_markers, words},
+    IDLE, Standby,
+    source::{OFFSET_OUT_OF_RANGE, Source},
+    topic::{CHECKPOINT_EVERY, DATA, INDEX, Partition},
+};
+use crate::{
+    kafka::{CallError, Log},
+    replication::{
+        brokers::Brokers,
+        link::{Fault, Link, RETRY, RETRY_STOPPED, Vote},
+    },
+};
+use pointsman_core::{
+    Now,
+    limits::{COPY_PARTITION_BYTES, COPY_REQUEST, JOURNAL_BYTES, JOURNAL_TRANSACTIONS},
+    log::{
+        copy::Fetched,
+        journal::{Draft, Entry, Journal, Parts, Tail, Trim},
+        synchronous::{Errand, Job},
+    },
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
+
+/// Time between two trims.
+const TRIM_EVERY: Duration = Duration::from_secs(1);
+/// The first pause while markers are missing.
+const MARKER_PAUSE: Duration = Duration::from_millis(1);
+
+/// Failures of a copy in a row that take about 7 s.
+const REFUSALS: u32 = 8;
+
+struct Writer {
+    standby: Standby,
+    link: Arc<Link>,
+    source: Source,
+    coordinators: Brokers,
+    index: Partition,
+    data: Partition,
+    /// Read, and not yet written.
+    parts: Parts,
+    /// The last seal that it knows. Another one makes `trim` void.
+    sealed: Option<i64>,
+    trim: Option<Trim>,
+    /// When the next trim is due, and the offset of the index at the last one.
+    trimmed: (Now, i64),
+    /// The copy of the offsets that were owed before an entry, and that no answer has waited for.
+    settling: Option<(Arc<Errand>, i64)>,
+    checkpoint: i64,
+    /// The revisions of the topology and of the transactional topics at the last search for new partitions, and when the next is due.
+    searched: ([u64; 2], Now),
+}
+
+pub(super) async fn run(standby: Standby) {
+    let (link, mut pause) = (&standby.link, RETRY);
+    loop {
+        if may_write(link)
+            && let Err(fault) = Box::pin(Writer::new(&standby).write()).await
+        {
+            let is_lasting = matches!(fault, Fault::Lasting(_));
+            let why = format!(
+                "the journal in topic {} cannot be written: {}",
+                link.around.journal_topic,
+                words(fault)
+            );
+            tracing::debug!("{why}");
+            let is_first = link.journal.fault.send_replace(Some(why.clone())).is_none();
+            pause =
+                if is_first { RETRY } else { (pause * 2).min(if is_lasting { RETRY_STOPPED } else { IDLE }) };
+            if is_lasting {
+                link.note_difference();
+                standby.vote(Vote::Behind(why));
+            }
+        }
+        sleep(pause).await;
+    }
+}
+
+fn may_write(link: &Link) -> bool {
+    link.is_up() && link.around.view.borrow().share.has_commits()
+}
+
+impl Writer {
+    fn new(standby: &Standby) -> Self {
+        let link = standby.link.clone();
+        let (parts, sealed, trim, trimmed, settling, checkpoint, searched) = Default::default();
+        Self {
+            standby: standby.clone(),
+            source: Source::new(standby),
+            coordinators: Brokers::new(&link.source),
+            index: Partition::new(&link, INDEX),
+            data: Partition::new(&link, DATA),
+            link,
+            parts,
+            sealed,
+            trim,
+            trimmed,
+            settling,
+            checkpoint,
+            searched,
+        }
+    }
+
+    /// Ends when the standby leaves, because its tails may be wrong or far behind then.
+    async fn write(mut self) -> Result<(), Fault> {
+        let (link, mut was_awaited) = (self.link.clone(), false);
+        self.index.create().await?;
+        self.enter(&Entry::Notes(Vec::new())).await?;
+        if !link.is_awaited() {
+            let mut draft = link.journal.read(Draft::new);
+            draft.clear();
+            self.seal(draft, false).await?;
+        }
+        while may_write(&link) && std::mem::replace(&mut was_awaited, link.is_awaited()) <= was_awaited {
+            link.journal.read(|journal| self.check(journal))?;
+            Box::pin(self.round()).await?;
+            link.journal.fault.send_replace(None);
+            self.source.watch(link.journal.read(|journal| ends(&journal.tails).collect()));
+            self.write_checkpoint().await?;
+            let _ = timeout(IDLE, link.journal.due.notified()).await;
+        }
+        Ok(())
+    }
+
+    fn check(&self, journal: &Journal) -> Result<(), Fault> {
+        if let Some(why) = journal.tails.iter().find_map(|(log, tail)| self.refusal(log, tail)) {
+            return Err(Fault::Lasting(why));
+        }
+        let why = match self.standby.present().in_sync.contains(&self.link.target.id) {
+            true if !journal.is_complete => "a part of it is lost".into(),
+            true if journal.transactions.len() > JOURNAL_TRANSACTIONS => {
+                format!("it has more than {JOURNAL_TRANSACTIONS} transactions")
+            }
+            _ => return Ok(()),
+        };
+        Err(Fault::Lasting(why))
+    }
+
+    /// No answer waits for a copy that the standby refuses, but a failover would.
+    fn refusal(&self, log @ (topic, index): &Log, tail: &Tail) -> Option<String> {
+        let partitions = self.link.partitions();
+        let copy = partitions.get(log).filter(|_| !tail.offsets.is_empty())?;
+        let why = match copy.fault.as_ref()? {
+            Fault::Lasting(why) => why,
+            Fault::Transient(why)
+                if copy.failures >= REFUSALS
+                    && why.split([':', ' ']).next() == Some(&self.link.target.cluster.name) =>
+            {
+                why
+            }
+            Fault::Transient(_) => return None,
+        };
+        Some(format!("the copy of partition {index} of topic {topic} has stopped: {why}"))
+    }
+
+    /// Passes end because each producer waits for this seal. While none does, the seal need not be whole.
+    async fn round(&mut self) -> Result<(), Fault> {
+        let (link, mut pause) = (self.link.clone(), MARKER_PAUSE);
+        let asked = link.journal.asked.load(Ordering::Relaxed);
+        let (mut draft, was_whole, sealed) =
+            link.journal.read(|journal| (Draft::new(journal), journal.is_whole, journal.sealed));
+        if std::mem::replace(&mut self.sealed, sealed) != sealed {
+            self.trim = None;
+        }
+        let mut is_whole = link.is_awaited();
+        let mut asks_coordinators = is_whole && (!was_whole || asked > *link.journal.served.borrow());
+        draft.remove(|log, tail| is_gone(&link, log, tail));
+        self.begin_tails(&mut draft).await;
+        self.trim(&mut draft);
+        loop {
+            if asks_coordinators {
+                await_all_markers(&mut self.coordinators).await?;
+            }
+            let unread = Box::pin(self.pass(&mut draft)).await?;
+            is_whole &= link.is_awaited();
+            let has_news = draft.end_pass();
+            asks_coordinators = has_news && draft.is_ambiguous();
+            if !is_whole || !(has_news || draft.is_torn(&unread)) {
+                break;
+            } else if !has_news {
+                sleep(pause).await;
+                pause = IDLE.min(pause + pause / 2);
+                draft.remove(|log, tail| is_gone(&link, log, tail));
+            }
+        }
+        self.flush(&mut draft).await?;
+        self.seal(draft, is_whole).await?;
+        if is_whole {
+            link.journal.served.send_replace(asked);
+        }
+        Ok(())
+    }
+
+    /// For the partitions of topics with transactions.
+    async fn begin_tails(&mut self, draft: &mut Draft) {
+        let link = &self.link;
+        let revisions =
+            [link.source.cluster.topology.load().revision, self.standby.first.transactional.revision()];
+        if revisions[1] == 0 || (revisions == self.searched.0 && link.now() < self.searched.1) {
+            return;
+        }
+        self.searched = (revisions, link.now() + IDLE);
+        let mut new = self.standby.partitions();
+        new.retain(|log| {
+            link.is_transactional(&log.0)
+                && !draft.tails().contains_key(log)
+                && link.whole_place(log).is_some()
+        });
+        let epochs = BTreeMap::from_iter(new.iter().map(|log| (log.clone(), link.source.leader_epoch(log))));
+        let end = |log: &Log| {
+            link.source.cluster.ends.end(&log.0, log.1).unwrap_or(0).max(link.log(log).open().real)
+        };
+        let wanted = Vec::from_iter(new.iter().map(|log| (log.clone(), end(log))));
+        for (log, answer) in self.source.fetch(wanted, true).await {
+            let spans = link.log(&log);
+            if let (Ok(Fetched { stable, .. }), Some(ids), Some(epoch)) =
+                (answer, link.topic_ids(&log.0), epochs.get(&log))
+                && spans.is_unbroken_from(stable)
+            {
+                draft.begin(log, (ids, spans.open()), stable, *epoch);
+            }
+        }
+    }
+
+    /// Reads each tail up to the high watermark of its first answer. Returns those that could not be read.
+    async fn pass(&mut self, draft: &mut Draft) -> Result<BTreeSet<Log>, Fault> {
+        let (mut wanted, mut watermarks, mut unread) =
+            (Vec::from_iter(ends(draft.tails())), BTreeMap::new(), BTreeSet::new());
+        while !wanted.is_empty() {
+            let epochs = Vec::from_iter(wanted.iter().map(|(log, _)| self.link.source.leader_epoch(log)));
+            let mut answers = self.source.fetch(wanted.clone(), false).await;
+            for ((log, _), epoch) in wanted.iter().zip(epochs) {
+                match self.take(draft, (log, epoch), answers.remove(log)).await? {
+                    Some(end) => _ = watermarks.entry(log.clone()).or_insert(end),
+                    None => _ = unread.insert(log.clone()),
+                }
+            }
+            let rest = Vec::from_iter(
+                ends(draft.tails())
+                    .filter(|(log, end)| !unread.contains(log) && Some(end) < watermarks.get(log)),
+            );
+            if std::mem::replace(&mut wanted, rest) == wanted {
+                unread.extend(wanted.drain(..).map(|(log, _)| log));
+            }
+        }
+        if !unread.is_empty() {
+            (self.link.source.look_up)(&Vec::from_iter(unread.iter().map(|(topic, _)| topic.clone())));
+        }
+        Ok(unread)
+    }
+
+    /// Takes the answer of a leader with at least this epoch. Returns its high watermark; `None`: it has to be asked again.
+    async fn take(
+        &mut self,
+        draft: &mut Draft,
+        (log, epoch): (&Log, i32),
+        answer: Option<Result<Fetched, CallError>>,
+    ) -> Result<Option<i64>, Fault> {
+        let lost = || {
+            Fault::Lasting(format!(
+                "the active cluster has lost records of partition {} of topic {}",
+                log.1, log.0
+            ))
+        };
+        let (tail, Standby { first, marks, .. }) = (&draft.tails()[log], &self.standby);
+        let fetched = match answer {
+            Some(Ok(fetched)) => fetched,
+            Some(Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. })) => {
+                let copied = marks.relied_on(&(log.clone(), tail.ids()[0])).min(tail.stable());
+                if copied < tail.numbers().end && !tail.offsets.is_empty() {
+                    return Err(lost());
+                }
+                draft.remove(|known, _| known == log);
+                return Ok(None);
+            }
+            Some(Err(_)) | None => return Ok(None),
+        };
+        let epoch =
+            fetched.batches()?.last().map_or(epoch, |batch| epoch.max(batch.header.partition_leader_epoch));
+        let span = tail.span();
+        if epoch > tail.epoch {
+            match self.source.still_has(log, tail).await {
+                Some(true) => draft.confirm(log, epoch),
+                Some(false) => return Err(lost()),
+                None => return Ok(None),
+            }
+        }
+        if !first.recent.note((first.term, log), &span, &fetched, self.link.now()) {
+            return Err(Fault::Transient("a switch is in progress".into()));
+        }
+        let batches = draft.read(log, &fetched)?;
+        if !batches.is_empty() {
+            if self.parts.bytes() + batches.len() > 4 * COPY_PARTITION_BYTES {
+                self.flush(draft).await?;
+            }
+            self.parts.0.push((log.clone(), batches));
+        }
+        Ok(Some(fetched.end))
+    }
+
+    async fn flush(&mut self, draft: &mut Draft) -> Result<(), Fault> {
+        if self.parts.0.is_empty() {
+            return Ok(());
+        } else if draft.bytes() > JOURNAL_BYTES {
+            return Err(Fault::Lasting(format!(
+                "more than {} GiB were written since the oldest open transaction began",
+                JOURNAL_BYTES >> 30
+            )));
+        }
+        let value = std::mem::take(&mut self.parts).encode();
+        let offset = self.data.append(&value).await?;
+        draft
+            .note_data(offset, value.len())
+            .then_some(())
+            .ok_or_else(|| Fault::Lasting("a part of it is lost".into()))
+    }
+
+    async fn seal(&mut self, draft: Draft, is_whole: bool) -> Result<(), Fault> {
+        let first = |journal: &Journal| journal.data.first().map(|range| range.start);
+        let (seal, before) =
+            self.link.journal.read(|journal| (draft.finish(is_whole, journal), first(journal)));
+        let Some(seal) = seal else { return Ok(()) };
+        self.sealed = Some(self.enter(&Entry::Seal(seal)).await?);
+        let (sealed, after) = self.link.journal.read(|journal| (journal.sealed, first(journal)));
+        if sealed != self.sealed {
+            return Err(Fault::Transient("another instance writes it".into()));
+        } else if let Some(offset) = after.filter(|offset| *offset > before.unwrap_or(0)) {
+            self.delete_before(DATA, offset);
+        }
+        Ok(())
+    }
+
+    fn trim(&mut self, draft: &mut Draft) {
+        let (link, marks) = (&self.link, &self.standby.marks);
+        if link.now() < self.trimmed.0 {
+            return;
+        }
+        let (next, oldest) =
+            link.journal.read(|journal| (journal.next, journal.owed.first().map(|owed| owed.since)));
+        let (_, before) = std::mem::replace(&mut self.trimmed, (link.now() + TRIM_EVERY, next));
+        let copied = |log: &Log, tail: &Tail| marks.relied_on(&(log.clone(), tail.ids()[0]));
+        if self.trim.as_ref().is_none_or(|trim| draft.trim(trim, copied)) {
+            self.trim = draft.plan_trim();
+        }
+        if let Some((_, settled)) = self.settling.take_if(|(errand, _)| errand.is_done(None)) {
+            draft.settle(settled);
+        } else if oldest.is_some_and(|since| since < before) && link.is_awaited() {
+            self.settling.get_or_insert_with(|| (marks.ask(Job::Offsets), before));
+        }
+    }
+
+    /// The one before it stays, for readers that lag.
+    async fn write_checkpoint(&mut self) -> Result<(), Fault> {
+        let due = self.checkpoint + CHECKPOINT_EVERY;
+        if let Some(journal) =
+            self.link.journal.read(|journal| (journal.next >= due).then(|| journal.clone()))
+        {
+            let former = std::mem::replace(&mut self.checkpoint, journal.next);
+            self.enter(&Entry::Checkpoint(journal.into())).await?;
+            self.delete_before(INDEX, former);
+        }
+        Ok(())
+    }
+
+    fn delete_before(&self, partition: i32, offset: i64) {
+        self.link.around.tasks.spawn(Box::pin(Partition::new(&self.link, partition).delete_before(offset)));
+    }
+
+    async fn enter(&mut self, entry: &Entry) -> Result<i64, Fault> {
+        let entered = timeout(COPY_REQUEST, self.index.enter(entry)).await;
+        entered.map_err(|_| {
+            self.link.target.transient("Pointsman's user cannot read it, or a broker does not answer")
+        })?
+    }
+}
+
+fn ends(tails: &BTreeMap<Log, Tail>) -> impl Iterator<Item = (Log, i64)> {
+    tails.iter().map(|(log, tail)| (log.clone(), tail.offsets.end))
+}
+
+/// A topic that a failing cluster does not list is not gone.
+fn is_gone(link: &Link, log @ (topic, index): &Log, tail: &Tail) -> bool {
+    let is_other =
+        link.topic_ids(topic).is_some_and(|ids| ids != tail.ids()) || !tail.is_of(link.log(log).open());
+    let view = link.around.view.borrow();
+    is_other || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
+}

@@ -1,0 +1,210 @@
+//! The journal of a standby: what it needs to continue open transactions (`docs/decisions/0053-journal.md`).
+//!
+//! Its *data* are batches that the copy cannot take yet. Its *index* is a list of [`Entry`], which every instance folds into a [`Journal`].
+
+mod draft;
+mod parts;
+mod transaction;
+
+pub use draft::{Draft, Trim};
+pub use parts::Parts;
+pub use transaction::{Event, GroupOffsets, Note, Phase, Producer, Transaction};
+
+use super::{ClusterId, Span, copy::Unstable, synchronous::Partition};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, ops::Range};
+use uuid::Uuid;
+
+/// A record of the index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Entry {
+    /// From any instance.
+    Notes(Vec<Note>),
+    /// From the instance that writes the data.
+    Seal(Seal),
+    /// From here on all instances write notes, and earlier ones are void. It counts if [`Journal::joins`] has this value.
+    Join(u64),
+    /// Where a reader can begin.
+    Checkpoint(Box<Journal>),
+}
+
+/// Makes data count.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seal {
+    /// It is void unless it follows the seal with this offset, so two writers do no harm.
+    after: Option<i64>,
+    is_whole: bool,
+    /// Those that have changed.
+    tails: Vec<(Partition, Option<Tail>)>,
+    outcomes: Vec<(Producer, Phase)>,
+    data: Vec<Range<i64>>,
+    bytes: u64,
+    /// The standby has the offsets that were owed before this entry.
+    settled: i64,
+}
+
+/// What the index says up to an offset.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Journal {
+    /// That offset.
+    pub next: i64,
+    /// The offset of the last seal that counts.
+    pub sealed: Option<i64>,
+    /// Whether each transaction has all its markers, or none.
+    pub is_whole: bool,
+    /// Whether nothing was left out since the last [`Entry::Join`]. Only then may the standby be in sync.
+    pub is_complete: bool,
+    /// The number of those entries.
+    pub joins: u64,
+    /// For the partitions of all topics with transactions.
+    #[serde(with = "pairs")]
+    pub tails: BTreeMap<Partition, Tail>,
+    /// The offsets of the data that count. The last range may be empty.
+    pub data: Vec<Range<i64>>,
+    /// Their size.
+    pub bytes: u64,
+    /// The last one of each producer id on the active cluster.
+    pub transactions: BTreeMap<i64, Transaction>,
+    /// Oldest first.
+    pub owed: Vec<Owed>,
+}
+
+/// The offsets of a committed transaction, until the standby has them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Owed {
+    /// The offset of the seal with its markers.
+    pub since: i64,
+    producer: i64,
+    /// By group.
+    pub offsets: GroupOffsets,
+}
+
+/// What the data have of one log. Its offsets are those of the active cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tail {
+    ids: [(u64, u64); 2],
+    /// The cluster, first number and first offset of the open span.
+    span: (ClusterId, i64, i64),
+    /// Data before this offset belong to a former tail.
+    pub born: i64,
+    /// It is of use once the copy has reached the first of them.
+    pub offsets: Range<i64>,
+    /// The last leader epoch in which the active cluster is known to have had them.
+    pub epoch: i32,
+    /// That of its last batch.
+    pub last_epoch: Option<i32>,
+    /// Its transactions.
+    pub unstable: Unstable,
+}
+
+impl Tail {
+    /// The identities of its topic on the active cluster and on the standby.
+    pub fn ids(&self) -> [Uuid; 2] {
+        self.ids.map(|(high, low)| Uuid::from_u64_pair(high, low))
+    }
+
+    /// Whether it was begun for this open span.
+    pub fn is_of(&self, open: &Span) -> bool {
+        self.span == (open.cluster, open.first, open.real)
+    }
+
+    /// The number of a record minus its offset.
+    pub fn shift(&self) -> i64 {
+        self.span.1.saturating_sub(self.span.2)
+    }
+
+    /// The log from its first offset on.
+    pub fn span(&self) -> Span {
+        Span::open(self.numbers().start, self.span.0, self.offsets.start)
+    }
+
+    /// The numbers of [`Self::offsets`].
+    pub fn numbers(&self) -> Range<i64> {
+        self.offsets.start.saturating_add(self.shift())..self.offsets.end.saturating_add(self.shift())
+    }
+
+    /// The number before which all transactions have their markers here. The copy may go so far.
+    pub fn stable(&self) -> i64 {
+        let first = self.unstable.beginnings().map(|(_, offset)| offset).min();
+        first.unwrap_or(self.offsets.end).saturating_add(self.shift())
+    }
+}
+
+impl Journal {
+    /// Takes the next record of the index, and its timestamp. `None`: it cannot be read.
+    pub fn apply(&mut self, offset: i64, at_ms: i64, entry: Option<Entry>) {
+        self.next = offset.saturating_add(1);
+        match entry {
+            Some(Entry::Notes(notes)) => notes.into_iter().for_each(|note| self.note(note, at_ms)),
+            Some(Entry::Seal(seal)) if seal.after == self.sealed => self.seal(offset, at_ms, seal),
+            Some(Entry::Join(joins)) if joins == self.joins => {
+                (self.transactions, self.owed) = Default::default();
+                (self.joins, self.is_complete) = (joins.wrapping_add(1), self.is_whole);
+            }
+            Some(Entry::Checkpoint(_)) => self.expire(at_ms),
+            Some(Entry::Seal(_) | Entry::Join(_)) => {}
+            None => self.is_complete = false,
+        }
+    }
+
+    /// Where each open transaction begins in each partition.
+    pub fn beginnings(&self) -> impl Iterator<Item = (Producer, &Partition, i64)> {
+        beginnings(&self.tails)
+    }
+
+    /// Whether a producer has records without a marker.
+    pub fn has_open(&self, producer: Producer) -> bool {
+        self.beginnings().any(|(own, ..)| own == producer)
+    }
+
+    fn seal(&mut self, offset: i64, at_ms: i64, seal: Seal) {
+        (self.sealed, self.is_whole, self.data, self.bytes) =
+            (Some(offset), seal.is_whole, seal.data, seal.bytes);
+        self.is_complete &= seal.is_whole;
+        for (partition, tail) in seal.tails {
+            self.tails.remove(&partition);
+            self.tails.extend(tail.map(|tail| (partition, tail)));
+        }
+        self.owed.retain(|owed| owed.since >= seal.settled);
+        for (producer, phase) in seal.outcomes {
+            let known = self.transactions.get_mut(&producer.0).filter(|known| known.producer == producer);
+            let offsets = known.map(|known| known.end(phase, at_ms)).unwrap_or_default();
+            if matches!(phase, Phase::Committed { .. }) && !offsets.is_empty() {
+                self.owed.push(Owed { since: offset, producer: producer.0, offsets });
+            }
+        }
+        self.expire(at_ms);
+    }
+
+    fn expire(&mut self, now_ms: i64) {
+        self.transactions.retain(|_, known| {
+            now_ms < known.kept_until() || beginnings(&self.tails).any(|(own, ..)| own == known.producer)
+        });
+    }
+}
+
+fn beginnings(tails: &BTreeMap<Partition, Tail>) -> impl Iterator<Item = (Producer, &Partition, i64)> {
+    tails.iter().flat_map(|(partition, tail)| {
+        tail.unstable.beginnings().map(move |(producer, offset)| (producer, partition, offset))
+    })
+}
+
+/// JSON has no maps with partitions as keys.
+mod pairs {
+    use super::{BTreeMap, Deserialize, Partition, Serialize};
+    use serde::{Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer, T: Serialize>(
+        map: &BTreeMap<Partition, T>,
+        to: S,
+    ) -> Result<S::Ok, S::Error> {
+        to.collect_seq(map)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+        from: D,
+    ) -> Result<BTreeMap<Partition, T>, D::Error> {
+        Vec::<(Partition, T)>::deserialize(from).map(BTreeMap::from_iter)
+    }
+}
