@@ -40,6 +40,9 @@ const DEADLINE: Duration = limits::ORDER_GUARD.unused;
 /// Every batch is tracked for this long after a switch. By then active producers have state on the new cluster, which enforces their order
 /// itself.
 pub(crate) const WATCH: Duration = Duration::from_secs(30);
+/// A batch that was not seen for so long, while a later one is retried, has gone another way. Clients wait at most 1 s between
+/// two attempts by default (`retry.backoff.max.ms`).
+const ELSEWHERE: Duration = Duration::from_secs(2);
 /// Bytes of the batches of an entry: producers have at most five in flight.
 const BATCH_BYTES: usize = 8 * size_of::<Pending>();
 
@@ -155,6 +158,15 @@ impl Entry {
     fn is_waited_for(&mut self, now: Now) -> bool {
         self.batches.retain(|b| b.until > now);
         !self.batches.is_empty()
+    }
+
+    /// Producers retry in order. If a refused batch is retried and an earlier one has not come in between, that one went another way:
+    /// through another instance, or on a new connection while a dead one still held it.
+    fn forget_passed_elsewhere(&mut self, sequence: i32, way: Way, now: Now) {
+        let refused = self.batches.iter().find(|b| b.sequence == sequence && b.way.is_none());
+        let Some(refused) = refused.map(|batch| batch.until) else { return };
+        let old = refused.min(now + DEADLINE - ELSEWHERE);
+        self.batches.retain(|b| !precedes(b.sequence, sequence) || b.way == Some(way) || b.until > old);
     }
 
     /// Notes where a batch is; beyond [`BATCHES`] the latest are forgotten, which are those that nothing waits for.
@@ -307,9 +319,7 @@ impl OrderGuard {
         if producer.epoch > entry.epoch {
             *entry = Entry::new(producer);
         }
-        if self.fleet.get().is_some() {
-            entry.forget_passed_elsewhere(producer.sequence, way, now);
-        }
+        entry.forget_passed_elsewhere(producer.sequence, way, now);
         let before = |b: &&Pending| precedes(b.sequence, producer.sequence);
         let passes = entry.batches.iter().filter(before).all(|earlier| earlier.way == Some(way));
         entry.note(producer.sequence, passes.then_some(way), now);
@@ -452,12 +462,10 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_that_was_given_up_is_forgotten_although_later_ones_keep_coming() {
+    fn a_batch_that_does_not_come_between_two_attempts_of_a_later_one_is_forgotten() {
         let (guard, topic) = closed_at(10);
         let comes = |after| admits(&guard, batch(0, 11), &topic, 0, WAY, Now::ZERO + after);
-        let early = (1..120).step_by(7).map(Duration::from_secs);
-        assert_eq!(early.filter(|after| comes(*after)).count(), 0);
-        assert!(comes(DEADLINE));
+        assert_eq!([Duration::ZERO, ELSEWHERE / 2, ELSEWHERE].map(comes), [false, false, true]);
     }
 
     #[test]

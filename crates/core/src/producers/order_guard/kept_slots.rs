@@ -5,17 +5,12 @@
 //!
 //! A leader election within a cluster still moves a partition, and the retry may pass another instance. This guard must then not wait for it.
 
-use super::{DEADLINE, Entry, OrderGuard, WATCH, Way, precedes};
+use super::{OrderGuard, WATCH};
 use crate::{Now, cluster::topology::Topology, fleet::facts::Journal};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
-
-/// A batch that was not seen for so long, while a later one is retried, has passed another instance. Clients wait at most 1 s between
-/// two attempts by default (`retry.backoff.max.ms`).
-const ELSEWHERE: Duration = Duration::from_secs(2);
 
 /// By topic that has migrated to the chain: the slot of each partition, if it had one, and until when it stays.
 pub(crate) type MigratedSlots = BTreeMap<Arc<str>, (Arc<[Option<i32>]>, Now)>;
@@ -76,15 +71,5 @@ impl OrderGuard {
     /// `None`: no migrated topic keeps its slots.
     pub(crate) fn migrated_slots(&self) -> Option<Arc<MigratedSlots>> {
         Some(self.kept()?.migrated.clone()).filter(|all| !all.is_empty())
-    }
-}
-
-impl Entry {
-    /// Producers retry in order. If a refused batch is retried and an earlier one has not come in between, that one went another way.
-    pub(super) fn forget_passed_elsewhere(&mut self, sequence: i32, way: Way, now: Now) {
-        let refused = self.batches.iter().find(|b| b.sequence == sequence && b.way.is_none());
-        let Some(refused) = refused.map(|batch| batch.until) else { return };
-        let old = refused.min(now + DEADLINE - ELSEWHERE);
-        self.batches.retain(|b| !precedes(b.sequence, sequence) || b.way == Some(way) || b.until > old);
     }
 }
