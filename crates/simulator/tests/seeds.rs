@@ -132,10 +132,19 @@ fn no_change_on_the_clusters_has_a_violation() {
         simulate(&format!("--case {case} --seeds 0..4"));
     }
     simulate("--seeds 5000000..5000008");
+    // A dead connection that holds a batch, and a duplicate whose first instance is compacted.
+    for day in [5_000_078, 5_000_375] {
+        simulate(&format!("--seed {day}"));
+    }
     // Two members that join at a switch, the stop of a former copy on a third instance, and a copy that is created again in a fence.
     for day in ["5000140", "5001340", "5000301", "11 --case failback-right-after-a-deleted-copy"] {
         simulate(&format!("--seed {day}"));
     }
+}
+
+#[test]
+fn transactions_outlive_their_cluster_with_a_journal() {
+    simulate("--seeds 6000001..6000013");
 }
 
 #[test]

@@ -193,7 +193,14 @@ impl<'a> Replay<'a> {
         let is_second = !topic.is_table
             && write.offset.is_some_and(|first| first < read.offset)
             && !topic.custody.is_owed(write, read.at);
-        if is_late || is_truncated || is_second || self.may_be_stranded(write) {
+        // The same for a table, wherever a duplicate is allowed.
+        let is_resent = || {
+            topic.is_table
+                && writer.is_idempotent
+                && self.evidence.allowed_duplicates(writer, write, read.at) > 0
+                && is_replayed()
+        };
+        if is_late || is_truncated || is_second || is_resent() || self.may_be_stranded(write) {
             Kind::Late
         } else if !writer.is_idempotent && self.evidence.allows(Effect::Retried, &write.flight(read.at)) {
             Kind::RetryOutOfOrder
