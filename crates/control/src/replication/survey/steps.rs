@@ -89,6 +89,10 @@ impl Survey {
         is_old: bool,
     ) -> Result<(), Fault> {
         let (link, Subject { key, facts, ids, before }) = (self.link.clone(), subject);
+        if cursor.offset == 0 && link.end_of_copy(key, link.partitions().get(key)) > Some(0) {
+            // Its topic may have been created again. The copies would then count as records of the standby's own.
+            self.target.present_epoch(key).await?;
+        }
         // The first check of a copier knows no former leader, so no switch has to wait for it.
         if link.partitions().get(key).is_some_and(|known| known.uncut.is_some()) {
             cuts::exclude(&link, key, before.epoch)?;
