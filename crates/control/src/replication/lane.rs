@@ -235,12 +235,15 @@ impl Lane {
     }
 
     /// The next check then gives their topics to another lane.
-    fn note_transactions(&self, fetched: &[(Log, Fetched)]) {
-        if let Some((of, _)) = self.link.synchronous.as_ref().filter(|_| self.kind == Kind::Synchronous) {
-            fetched
-                .iter()
-                .filter(|(_, fetched)| fetched.has_transaction())
-                .for_each(|((topic, _), _)| of.transactional.add(topic));
+    fn note_transactions(&mut self, fetched: &[(Log, Fetched)]) {
+        let Some((first, _)) = self.link.synchronous.as_ref().filter(|_| self.kind == Kind::Synchronous)
+        else {
+            return;
+        };
+        for ((topic, _), _) in fetched.iter().filter(|(_, fetched)| fetched.has_transaction()) {
+            first.transactional.add(topic);
+            // The partition may have been on its way here when another lane noted the topic.
+            self.checked.1 = Now::ZERO;
         }
     }
 
