@@ -101,7 +101,7 @@ fn the_synchronous_demo_loses_a_cluster_and_no_record() {
     let output = Command::new(BINARY).args(["demo", "--synchronous", "--json"]).output().expect("it starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
-    assert!(json["lost"] == 0 && json["acked"].as_u64() >= Some(400), "{json}");
+    assert!(json["lost"] == 0 && json["committed"] == 100 && json["acked"].as_u64() >= Some(400), "{json}");
 }
 
 /// Passwords and keys are not left behind.

@@ -11,23 +11,28 @@ use crate::run::Running;
 use bytes::Bytes;
 use pointsman_core::{log::synchronous::Synchronous, snapshot::Snapshot};
 use pointsman_sandbox::{
-    client::{Admin, ClientConfig, ConsumerConfig},
+    client::{Admin, ClientConfig, ConsumerConfig, batch::Record, transaction::Transaction},
     local::kafka::free_ports,
 };
 use serde_json::json;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 
+/// The topic of the transaction, and the number of its records.
+const INVOICES: &str = "invoices";
+const FLUSHED: usize = 100;
 const IN_SYNC: Duration = Duration::from_secs(120);
 
 /// Returns whether the promises held.
 pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
     say("starting two clusters: primary, secondary ...");
     let ground = Ground::start_plain(real, &["primary", "secondary"], 1).await?;
-    Admin::new(ClientConfig::new(ground.bootstrap(0)))
-        .create_topic(TOPIC, 2, 1, &[])
-        .await
-        .map_err(|e| e.to_string())?;
+    for topic in [TOPIC, INVOICES] {
+        Admin::new(ClientConfig::new(ground.bootstrap(0)))
+            .create_topic(topic, 2, 1, &[])
+            .await
+            .map_err(|e| e.to_string())?;
+    }
     let (admin, port) = (free_ports(1)?[0], free_ports(1)?[0]);
     let [primary, secondary] = [0, 1].map(|cluster| ground.bootstrap(cluster).join(", "));
     let text = format!(
@@ -35,7 +40,7 @@ pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
          primary: {{ bootstrap_servers: [{primary}], health: {{ timeout: 20s }} }}\n  \
          secondary: {{ bootstrap_servers: [{secondary}], health: {{ timeout: 20s }} }}\n\
          virtual_clusters:\n  main:\n    listen: 127.0.0.1:{port}\n    chain: [primary, secondary]\n    \
-         replication: synchronous\n    copy: {{ synchronous: {{ timeout: 20s }} }}\n"
+         replication: synchronous\n    copy: {{ synchronous: {{ timeout: 20s, journal: true }} }}\n"
     );
     let running = start_pointsman(&text).await?;
     let client = ClientConfig::new([format!("127.0.0.1:{port}")]);
@@ -60,10 +65,15 @@ async fn play(ground: &Ground, running: &Running, client: &ClientConfig) -> Resu
     say(&format!(
         "{before} records are acknowledged, each after a wait of about {wait:.1?} for the secondary"
     ));
+    let records =
+        Vec::from_iter((0..FLUSHED).map(|number| Record::now(None, Some(number.to_string().into()))));
+    let open = Transaction::flush(&client.bootstrap[0], INVOICES, &records).await?;
+    say(&format!("a transaction has written {FLUSHED} records, and is still open"));
     say("the primary is killed, and never returns");
     ground.kill(0, vec![0]).await?;
     flow(&tally).await?;
-    say("the secondary serves; a new reader counts the records");
+    open.commit().await?;
+    say("the secondary serves, and has committed the transaction; a new reader counts the records");
     tally.send_modify(|tally| tally.stopping = true);
     producers.join_all().await;
     until(&tally, |now| (0..2).all(|at| now.consumed[at] >= now.acknowledged[at])).await
@@ -83,16 +93,18 @@ async fn judge(
         duplicated += log.len() - values.len();
         moved += log.iter().filter(|of| of.record.value != Some(Bytes::from(of.offset.to_string()))).count();
     }
+    let committed = reader.read_partition(INVOICES, 0).await.map_err(|e| e.to_string())?.len();
+    say(&format!("{committed} of the transaction's {FLUSHED} records are there"));
     let acked: u64 = acknowledged.iter().sum();
     let line = format!(
         "{acked} records acknowledged, {lost} lost, {duplicated} duplicated, {moved} at another offset, {errors} application errors"
     );
     if as_json {
         say(&line);
-        let summary = json!({ "acked": acked, "lost": lost, "duplicated": duplicated, "misplaced": moved, "app_errors": errors });
+        let summary = json!({ "acked": acked, "lost": lost, "duplicated": duplicated, "misplaced": moved, "app_errors": errors, "committed": committed });
         print_line(&summary.to_string());
     } else {
         print_line(&line);
     }
-    Ok(lost + duplicated + moved == 0 && errors == 0)
+    Ok(lost + duplicated + moved == 0 && errors == 0 && committed == FLUSHED)
 }

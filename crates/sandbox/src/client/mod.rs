@@ -20,6 +20,7 @@ pub mod metadata;
 mod mirror;
 pub mod producer;
 mod tls;
+pub mod transaction;
 
 pub use admin::Admin;
 pub use config::ClientConfig;

@@ -6,6 +6,7 @@ use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error, i
 use crate::{machine::Machine, sys};
 use bytes::Bytes;
 use pointsman_core::log::copy::Fetched;
+pub(crate) use pointsman_sandbox::client::transaction::error_code;
 use pointsman_sandbox::client::{
     batch::{Stamp, decode, encode},
     codes,
@@ -258,12 +259,4 @@ impl Client {
         tracing::debug!("API {key} of transactions at i{at}: error {:?}", answer.as_ref().map(error_code));
         answer.ok()
     }
-}
-
-/// The first one at any depth.
-pub(crate) fn error_code(answer: &Struct) -> Option<i16> {
-    answer.fields().find_map(|(name, _)| match name.ends_with("ErrorCode") {
-        true => Some(answer.i16(name)).filter(|code| *code != 0),
-        false => answer.structs(name).find_map(error_code),
-    })
 }

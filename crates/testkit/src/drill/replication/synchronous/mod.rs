@@ -27,6 +27,7 @@ cargo xtask drill synchronous [options]
                           control   for comparison: clients bypass Pointsman, and one broker is killed and restarted
   --rounds N            of each check, instead of those numbers
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs
+  --journal true|false  copy.synchronous.journal, default false
   --brokers 1|3         in each cluster, default 1
   --fleet               three instances with peer_listen on etcd, behind a load balancer
   --patience SECONDS    how long a step may take, default 120
@@ -59,6 +60,7 @@ pub struct Options {
     checks: Vec<(Check, usize)>,
     libraries: Vec<ClientKind>,
     deployment: Deployment,
+    has_journal: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,10 +83,14 @@ impl Options {
         let (mut checks, mut rounds) = (CHECKS.map(|(_, check)| check).to_vec(), None);
         checks.retain(|(check, _)| *check != Check::Control);
         let mut libraries = vec![Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
+        let mut has_journal = false;
         let deployment = Deployment::parse(args, |name, value| {
             match name {
                 "--checks" => checks = choose(name, value?, &CHECKS)?,
                 "--rounds" => rounds = Some(number(name, value?)?),
+                "--journal" => {
+                    has_journal = value?.parse().map_err(|_| "--journal: expected true or false")?
+                }
                 "--clients" => libraries = clients(value?)?,
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
@@ -94,7 +100,7 @@ impl Options {
         if deployment.brokers == 1 && checks.iter().any(|(check, _)| *check == Check::Control) {
             return Err("the check control needs --brokers 3".into());
         }
-        Ok(Self { checks, libraries, deployment })
+        Ok(Self { checks, libraries, deployment, has_journal })
     }
 }
 
@@ -104,7 +110,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     let mut report = Report::default();
     let quick = |spec: &mut ClusterSpec| spec.jvm_args.extend(QUICK_START.map(str::to_owned));
     report.add(Stage::start(&options.deployment, Release::Current, quick), |stage, figures| {
-        stage.start_pointsman(SYNCHRONOUS)?;
+        let journal = if options.has_journal { ", copy: { synchronous: { journal: true } }" } else { "" };
+        stage.start_pointsman(&format!("{SYNCHRONOUS}{journal}"))?;
         let mut play = Play { stage, active: 0 };
         for &(check, rounds) in &options.checks {
             figures.extend(match check {
