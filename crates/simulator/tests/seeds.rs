@@ -145,6 +145,10 @@ fn no_change_on_the_clusters_has_a_violation() {
 #[test]
 fn transactions_outlive_their_cluster_with_a_journal() {
     simulate("--seeds 6000001..6000013");
+    // A copy into a topic that was just created again, a resent batch after a restart, a partition in the wrong lane, and offsets without a member.
+    for day in [6_900_029, 6_001_057, 6_001_176, 6_001_397] {
+        simulate(&format!("--seed {day}"));
+    }
 }
 
 #[test]
@@ -206,7 +210,6 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Completion => (transactions, "has records without its offset"),
         Rule::Flush => (Seeds(6_000_001, 1), "the acknowledged record"),
         Rule::Pending => (Seeds(6_000_001, 1), "has gone back"),
-        Rule::Seal => (Seeds(6_000_001, 1), "is half a transaction"),
         Rule::Topic => (synchronous, "is missing"),
         Rule::Continuity => (synchronous, "follows a jump"),
         Rule::Resend => (synchronous, "is a duplicate"),

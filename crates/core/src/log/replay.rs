@@ -58,6 +58,10 @@ pub struct Alias {
 }
 
 impl Alias {
+    /// In [`Self::begun`]: the next batch decides. A process that has missed that uses this base, which is so far off that a broker refuses
+    /// a resent batch and does not take it for the next one.
+    pub const UNDECIDED: i32 = -(1 << 30);
+
     /// The entry of [`Self::begun`] for a partition.
     pub fn begun_in(&self, partition: &Partition) -> Option<i32> {
         self.begun.binary_search_by(|(known, _)| known.cmp(partition)).ok().map(|at| self.begun[at].1)

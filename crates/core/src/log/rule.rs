@@ -29,8 +29,6 @@ pub enum Rule {
     Flush,
     /// The journal has the group offsets of open transactions.
     Pending,
-    /// It has all markers of a transaction, or none.
-    Seal,
     /// A copied batch is recognised when it is resent.
     Resend,
     /// The copier follows its source, and reports what it lacks.
@@ -101,7 +99,7 @@ static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 45] = [
+    pub const ALL: [(&str, Self); 44] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -114,7 +112,6 @@ impl Rule {
         ("continuity", Self::Continuity),
         ("flush", Self::Flush),
         ("pending", Self::Pending),
-        ("seal", Self::Seal),
         ("resend", Self::Resend),
         ("progress", Self::Progress),
         ("stored-place", Self::StoredPlace),

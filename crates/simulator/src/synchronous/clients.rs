@@ -117,6 +117,10 @@ impl Client {
                 Role::Creator | Role::Lasting => {}
             }
         }
+        if role == Role::Transactional {
+            // A failed transaction would hide later ones from the judge until its time-out.
+            let _ = self.producer(Some(&self.name.clone())).await;
+        }
     }
 
     /// All committed records.

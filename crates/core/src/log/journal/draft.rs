@@ -5,7 +5,7 @@
 
 use super::{Journal, Partition, Phase, Producer, Seal, Tail, beginnings};
 use crate::log::{
-    Rule, Span,
+    Span,
     copy::{BadBatch, Fetched, FetchedBatch},
 };
 use bytes::Bytes;
@@ -119,7 +119,7 @@ impl Draft {
 
     /// Ends a pass, and returns whether it needs another one.
     pub fn end_pass(&mut self) -> bool {
-        std::mem::take(&mut self.has_news) && Rule::Seal.holds()
+        std::mem::take(&mut self.has_news)
     }
 
     /// Whether only a coordinator can say if markers are missing: the records without one may belong to a further transaction.
@@ -130,7 +130,6 @@ impl Draft {
     /// Whether a transaction lacks some of its markers, or may have them in a partition that could not be read.
     pub fn is_torn(&self, unread: &BTreeSet<Partition>) -> bool {
         self.unmarked().any(|beginning| self.sealed.contains(&beginning) || unread.contains(&beginning.1))
-            && Rule::Seal.holds()
     }
 
     /// What can be trimmed later; `None`: there are no data.

@@ -88,6 +88,8 @@ pub struct Transaction {
     pub partitions: BTreeSet<Partition>,
     /// While it is open.
     pub offsets: GroupOffsets,
+    /// The partitions of earlier transactions of this epoch, where sequence numbers do not begin at 0.
+    pub earlier: BTreeSet<Partition>,
     /// See [`Event::Wrote`]. They hold for the whole epoch.
     #[serde(with = "super::pairs")]
     pub bases: BTreeMap<Partition, i32>,
@@ -97,6 +99,9 @@ impl Transaction {
     /// Returns its offsets.
     pub(super) fn end(&mut self, phase: Phase, at_ms: i64) -> GroupOffsets {
         (self.phase, self.since_ms, self.partitions) = (phase, at_ms, BTreeSet::new());
+        if phase != (Phase::Committed { raises_epoch: true }) {
+            self.earlier.extend(self.bases.keys().cloned());
+        }
         take(&mut self.offsets)
     }
 

@@ -48,7 +48,9 @@ impl Holders {
         let here = table.here(producer.id, term).filter(|renewed| renewed.epoch == producer.epoch)?.here;
         let replayed = table.replayed_base(producer, term, &(topic.clone(), partition));
         let holder = table.holder(producer).filter(|holder| holder.renewal == Renewal::Done(term, here));
-        let Some(holder) = holder.filter(|_| replayed.is_none()) else {
+        let Some(holder) =
+            holder.filter(|_| replayed.is_none_or(|base| base == crate::log::Alias::UNDECIDED))
+        else {
             // A former process may have chosen a base. A broker refuses a number that is too high, but may drop one that is too low.
             return Some((here, sequence.wrapping_sub(replayed.unwrap_or(0)) & i32::MAX));
         };

@@ -61,7 +61,7 @@ impl Holders {
         let holder = table
             .holder(client)
             .filter(|holder| matches!(holder.renewal, Renewal::Done(known, _) if known == term));
-        replayed.or_else(|| holder?.begun.get(partition).copied()).unwrap_or(0)
+        holder.and_then(|holder| holder.begun.get(partition).copied()).or(replayed).unwrap_or(0)
     }
 
     /// Whether [`Self::resume`] was called for this term.

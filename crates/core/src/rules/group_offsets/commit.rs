@@ -550,7 +550,14 @@ impl Committer {
         };
         let Some(mut reported) = here.filter(|reported| !is_outdated(reported)) else {
             // It received its position before the first switch, from a former process, or after it had to join again.
-            let is_known = joined.is_some() || one_log.clusters.joining.is_none();
+            // A standby in sync has changed no position.
+            let is_unchanged = self.producer.is_some()
+                && log.is_replicated()
+                && one_log
+                    .synchronous
+                    .as_ref()
+                    .is_some_and(|synchronous| synchronous.has_journal() && synchronous.covers(topic));
+            let is_known = joined.is_some() || one_log.clusters.joining.is_none() || is_unchanged;
             return (is_known && !at.siding).then(|| new(joined.unwrap_or(newest), 0));
         };
         if reported.is_new && at.number < reported.member.began {

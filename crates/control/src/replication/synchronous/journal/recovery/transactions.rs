@@ -190,6 +190,10 @@ impl Resumed {
             self.stored.target.begun.push((log.clone(), first.wrapping_add(*base) & i32::MAX));
             self.known.partitions.insert(log.clone());
         }
+        let mut begun =
+            BTreeMap::from_iter(self.known.earlier.iter().map(|log| (log.clone(), Alias::UNDECIDED)));
+        begun.extend(self.stored.target.begun.drain(..));
+        self.stored.target.begun.extend(begun);
         Ok(())
     }
 }
