@@ -226,7 +226,7 @@ fn a_member_that_joined_through_another_instance_is_stale_after_a_switch() {
 #[test]
 fn the_order_guard_does_not_wait_for_a_batch_that_has_passed_another_instance() {
     for (is_shared, fails_again, expected) in
-        [(true, false, Pass::Admitted), (true, true, Pass::Early), (false, false, Pass::Early)]
+        [(true, false, Pass::Admitted), (true, true, Pass::Early), (false, false, Pass::Admitted)]
     {
         let (guard, topic) = (OrderGuard::default(), Arc::from("t"));
         if is_shared {

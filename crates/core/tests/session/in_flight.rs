@@ -113,6 +113,9 @@ fn a_switch_lets_a_joining_member_of_sarama_join_again_without_a_pause() {
             if !is_in_flight {
                 world.rig.ask(key, 3, &request);
             }
+            if key == JOIN_GROUP && library != "sarama" {
+                world.rig.wait(pointsman_core::limits::REJOIN_DELAY);
+            }
 
             assert_eq!(world.rig.reply().i16("ErrorCode"), expected, "{library}, {key}, {is_in_flight}");
         }

@@ -93,6 +93,9 @@ pub(crate) fn joined(rig: &mut Rig, id: &str) {
 fn reported(rig: &mut Rig, (key, version): (i16, i16), request: &Struct) -> i16 {
     rig.ask(key, version, request);
     assert!(rig.sent().is_empty(), "api key {key}: the cluster is not asked");
+    if key == JOIN_GROUP.0 && rig.one_log.is_some() {
+        rig.wait(pointsman_core::limits::REJOIN_DELAY);
+    }
     let reply = rig.reply();
     let partition = reply.structs("Topics").flat_map(|t| t.structs("Partitions")).next();
     partition.map_or(reply.i16("ErrorCode"), |p| p.i16("ErrorCode"))

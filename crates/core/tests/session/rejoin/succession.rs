@@ -260,6 +260,7 @@ fn partitions_outlive_switches_that_interrupt_the_join() {
     let mut rig = moved(JAVA);
     begin(&mut rig, "old", "second");
     switch_back(&mut rig);
+    rig.wait(pointsman_core::limits::REJOIN_DELAY);
     assert_eq!(rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
     rig.primary.topology.set_coordinator(Group, "g", Some(2));
     // This removes `old` from the primary.
@@ -268,6 +269,7 @@ fn partitions_outlive_switches_that_interrupt_the_join() {
     logs.terms[1].1.since = 4;
     rig.one_log = Some(logs.into());
     rig.switch_again();
+    rig.wait(pointsman_core::limits::REJOIN_DELAY);
     assert_eq!(rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
     rig.secondary.topology.set_coordinator(Group, "g", Some(1));
 
