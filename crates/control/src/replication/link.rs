@@ -30,6 +30,7 @@ use pointsman_core::{
         replication::{CopyProgress, Discarded},
         status::Interrupted,
     },
+    producers::{commits::Commits, producer_ids::ProducerIds},
 };
 use pointsman_socket::Dialer;
 use std::{
@@ -84,7 +85,7 @@ pub(crate) struct Around {
     /// Where a standby has its journal of transactions.
     pub(crate) journal_topic: Arc<str>,
     /// Those of the present term.
-    pub(crate) producers: Option<super::Producers>,
+    pub(crate) producers: Option<Producers>,
     pub(crate) groups: Arc<Groups>,
     pub(crate) members: Arc<Members>,
     /// Two standbys may have the same late records, so only one delivers at a time.
@@ -94,6 +95,13 @@ pub(crate) struct Around {
     pub(crate) clock: Clock,
     /// The copier's own group.
     pub(crate) tasks: Tasks,
+}
+
+/// The transactional producers of one term.
+pub(crate) struct Producers {
+    pub(crate) commits: Arc<Commits>,
+    pub(crate) term: u32,
+    pub(crate) ids: ProducerIds,
 }
 
 /// What the reconcile loop has decided.
@@ -526,6 +534,13 @@ impl Link {
         };
         sleep_until(self.around.clock.instant(until)).await;
     }
+}
+
+pub(super) fn denied(link: &Link, name: &str) -> Fault {
+    Fault::Lasting(format!(
+        "give Pointsman's user Write on the transactional id {name:?} on {}",
+        link.target.cluster.name
+    ))
 }
 
 /// Frees a large table when clients have gone on.

@@ -44,8 +44,10 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use lane::RUN_ENDED;
-pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Request, Side, View, Vote};
-pub(crate) use replay::{Producers, Replayed};
+pub(crate) use link::{
+    Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, Side, View, Vote,
+};
+pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 pub(crate) use synchronous::journal::{Recovered, Recovery};
 

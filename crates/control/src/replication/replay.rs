@@ -6,12 +6,12 @@ mod source;
 mod target;
 
 pub(super) use source::shows_whole_transactions;
-pub(super) use target::{Transactions, denied, init, send};
+pub(super) use target::{Transactions, init, send};
 
 use super::{
     aborts,
     brokers::Brokers,
-    link::{Change, Fault, Link, Owner, RETRY, Request},
+    link::{Change, Fault, Link, Owner, Producers, RETRY, Request},
     listing,
     synchronous::journal::pending,
 };
@@ -20,7 +20,6 @@ use pointsman_core::{
     Now,
     limits::REPLAY_BYTES,
     log::{OPEN, Places, Replay, ReplayedTails, Stage},
-    producers::{commits::Commits, producer_ids::ProducerIds},
 };
 use source::{Found, Tail};
 use std::{
@@ -32,13 +31,6 @@ use tokio::{
     sync::{OwnedMutexGuard, oneshot},
     time::{sleep, timeout},
 };
-
-/// The transactional producers of the term that a switch ends.
-pub(crate) struct Producers {
-    pub(crate) commits: Arc<Commits>,
-    pub(crate) term: u32,
-    pub(crate) ids: ProducerIds,
-}
 
 /// A replay that has its partitions for itself. Unless it is accepted, the target's transactions are aborted when this is dropped.
 pub(crate) struct Replayed {

@@ -163,7 +163,7 @@ impl Day {
         tasks.iter_mut().try_for_each(|(role, task)| {
             self.stage.machine.finish(task, PATIENCE).ok_or_else(|| format!("the client {role:?} is stuck"))
         })?;
-        // A switch aborts transactions with offsets, and so does the return of a cluster that nobody has replaced.
+        // A switch can abort a transaction whose end is in flight. So does a restart while no cluster serves.
         let must_go_on = self.failovers > before && trouble != Switch;
         self.history.judge_refusals(must_go_on, crashes || trouble == Crash);
         Ok(())

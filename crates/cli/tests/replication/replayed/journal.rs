@@ -114,9 +114,9 @@ fn one_outlasts_three_clusters_and_holds_back_no_rejoin() {
             world.until_active(1 - lost);
             producer.send(&world.client, ORDERS, word);
             if lost == PRIMARY {
-                world.revive(lost)
+                world.revive(lost);
             } else {
-                world.replace(lost)
+                world.replace(lost);
             }
             world.until_protected(true);
         }

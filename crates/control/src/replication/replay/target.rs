@@ -6,7 +6,7 @@ use crate::{
     kafka::Log,
     replication::{
         brokers::{ACKS_MS, Brokers},
-        link::{Fault, Link, RETRY},
+        link::{Fault, Link, RETRY, denied},
     },
 };
 use pointsman_core::{
@@ -80,13 +80,6 @@ pub(super) async fn begin(
             .await?;
     }
     Ok(())
-}
-
-pub(in crate::replication) fn denied(link: &Link, name: &str) -> Fault {
-    Fault::Lasting(format!(
-        "give Pointsman's user Write on the transactional id {name:?} on {}",
-        link.target.cluster.name
-    ))
 }
 
 /// Each writer holds one fetch at a time.

@@ -174,7 +174,7 @@ impl Journal {
                 self.owed.retain(|owed| owed.producer != note.producer.0);
             }
             (Event::Replaced(began), Some(known)) if *began == Some(known.began) => {
-                drop(known.end(Phase::Fenced, at_ms))
+                drop(known.end(Phase::Fenced, at_ms));
             }
             (Event::Abandoned, Some(known)) => drop(known.end(Phase::Fenced, at_ms)),
             (Event::Adopted(_), Some(known)) if known.phase != Phase::Open => {}

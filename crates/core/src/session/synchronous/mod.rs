@@ -250,7 +250,7 @@ impl Session {
         match (exchange.rule.key, exchange.scan.ends_for, self.synchronous()) {
             (ApiKey::PRODUCE, _, Some(of)) => of.waits.add(now.saturating_sub(held.since)),
             (ApiKey::END_TXN, Some(producer), _) if held.needs_standby => {
-                self.virtual_cluster.home().commits.settled(producer)
+                self.virtual_cluster.home().commits.settled(producer);
             }
             _ if held.has_unstable => self.release_copied(id, now, out),
             _ => {}

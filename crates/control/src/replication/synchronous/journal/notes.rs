@@ -59,7 +59,7 @@ impl Notary {
             Event::Wrote(_) if journal.read(|journal| journal.knows(&note)) => return,
             Event::Offsets(_) if !Rule::Pending.holds() => return,
             Event::Added(_) | Event::Wrote(_) | Event::Offsets(_) => {
-                drop(timeout(self.standby.timeout() / 4, self.describe(&mut note)).await)
+                drop(timeout(self.standby.timeout() / 4, self.describe(&mut note)).await);
             }
             Event::Ended(phase, _) => note.event = Event::Ended(phase, self.await_end(&note, phase).await),
             Event::Replaced(_) => {

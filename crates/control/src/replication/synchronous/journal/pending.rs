@@ -11,8 +11,7 @@ use crate::{
     },
     replication::{
         commits::entry,
-        link::{Fault, Link},
-        replay::denied,
+        link::{Fault, Link, denied},
     },
 };
 use pointsman_core::log::{

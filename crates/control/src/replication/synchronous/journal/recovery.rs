@@ -71,7 +71,7 @@ async fn run(link: &Arc<Link>, producers: &Producers) -> Result<Recovered, Strin
     loop {
         match Box::pin(attempt(link, producers, &mut refused)).await {
             Err(Fault::Transient(why)) if link.now() < end => {
-                tracing::debug!("the journal is replayed again: {why}")
+                tracing::debug!("the journal is replayed again: {why}");
             }
             outcome => return outcome.map_err(words),
         }

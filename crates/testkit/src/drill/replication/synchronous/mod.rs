@@ -89,7 +89,7 @@ impl Options {
                 "--checks" => checks = choose(name, value?, &CHECKS)?,
                 "--rounds" => rounds = Some(number(name, value?)?),
                 "--journal" => {
-                    has_journal = value?.parse().map_err(|_| "--journal: expected true or false")?
+                    has_journal = value?.parse().map_err(|_| "--journal: expected true or false")?;
                 }
                 "--clients" => libraries = clients(value?)?,
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),

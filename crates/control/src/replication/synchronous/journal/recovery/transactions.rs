@@ -18,8 +18,8 @@ use crate::{
     replication::{
         Producers,
         brokers::Brokers,
-        link::{Fault, Link, RETRY},
-        replay::{denied, init},
+        link::{Fault, Link, RETRY, denied},
+        replay::init,
     },
 };
 use pointsman_core::log::{
@@ -139,7 +139,7 @@ async fn register_some(
         };
         match outcome {
             Ok(producer) => {
-                resumed.extend((known.phase != Phase::Fenced).then(|| Resumed::new(name, known, producer)))
+                resumed.extend((known.phase != Phase::Fenced).then(|| Resumed::new(name, known, producer)));
             }
             Err(Fault::Lasting(why)) => refused.extend((known.phase == Phase::Open).then_some((name, why))),
             Err(fault) => return Err(fault),
