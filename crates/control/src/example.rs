@@ -175,6 +175,12 @@ fn switch(stranded: Stranded) -> SwitchStatus {
         interrupted: Interrupted::new(
             "primary",
             vec![InterruptedTransaction {
+                records: vec![pointsman_core::producers::holders::InterruptedRecords {
+                    topic: "orders".into(),
+                    partition: 0,
+                    first_batch: 1_200,
+                    last_batch: 1_340,
+                }],
                 until_ms: 1_800_000_900_000,
                 transactional_id: "billing-0".into(),
                 producer_id: 17,
@@ -199,7 +205,13 @@ fn standby() -> StandbyCopy {
         lag_seconds: 8,
         reason: Some("partition 1: timed out".into()),
     };
-    let progress = CopyProgress { is_ready: false, commits_age_seconds: Some(1), topics: [topic].into() };
+    let progress = CopyProgress {
+        is_ready: false,
+        commits_age_seconds: Some(1),
+        journal_bytes: 4_096,
+        journal_error: None,
+        topics: [topic].into(),
+    };
     let discarded = vec![pointsman_core::observe::replication::Discarded {
         cluster: "primary".into(),
         topic: "orders".into(),

@@ -95,7 +95,7 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
 
 /// A summary, and the faults.
 fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
-    if setup.is_lean() && setup.synchronous.is_some() {
+    if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
         return crate::synchronous::play(setup, rng);
     } else if setup.is_lean() {
         return peers::play(setup, rng);

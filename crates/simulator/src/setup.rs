@@ -45,8 +45,10 @@ const ALL_RICH: u64 = 3_900_000;
 const SYNCHRONOUS: u64 = 4_000_000;
 /// Seeds from this one on have the [world](crate::change). The odd ones are synchronous, and the last two of each eight have one instance.
 const WORLD: u64 = 5_000_000;
-/// Seeds from this one on have a journal. The rich ones stand among them as among [`PEERS`].
+/// Seeds from this one on have long transactions. The rich ones stand among them as among [`PEERS`].
 const JOURNAL: u64 = 6_000_000;
+/// The same on an asynchronous chain.
+const MANIFESTS: u64 = 7_000_000;
 /// Lean seeds of each kind have so many different starts.
 const STARTS: u64 = 4 * RICH_EVERY;
 /// The clusters of each chain. The second chain has the topics `b-*`.
@@ -70,7 +72,8 @@ pub(crate) struct Setup {
     pub(crate) has_transactions: bool,
     /// They outlast the wait of a planned switch.
     pub(crate) has_long_transactions: bool,
-    pub(crate) has_journal: bool,
+    /// A lean day of transactions on an asynchronous chain.
+    pub(crate) is_lagging: bool,
     pub(crate) synchronous: Option<Synchronous>,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
@@ -118,6 +121,9 @@ impl Setup {
             Self::draw_recommended(seed / 2, rng)
         } else if MIXED.contains(&seed) {
             Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
+        } else if seed >= MANIFESTS {
+            let usual = Self::draw_journal(seed - MANIFESTS, rng);
+            Self { synchronous: None, is_lagging: usual.is_lean(), ..usual }
         } else if seed >= JOURNAL {
             Self::draw_journal(seed - JOURNAL, rng)
         } else if seed >= WORLD {
@@ -148,17 +154,13 @@ impl Setup {
     /// Every fourth lean day has a fleet with peers.
     fn draw_journal(number: u64, rng: &mut Rng) -> Self {
         if number >= ALL_RICH - PEERS.start || number.is_multiple_of(RICH_EVERY) {
-            let usual = Self {
-                has_journal: true,
-                has_transactions: true,
-                has_topic_ids: true,
-                ..Self::draw_world(2 * number + 1, rng)
-            };
+            let usual =
+                Self { has_transactions: true, has_topic_ids: true, ..Self::draw_world(2 * number + 1, rng) };
             return Self { has_long_transactions: rng.chance(50) && usual.prefix.is_empty(), ..usual };
         }
         let single = Self {
             synchronous: Some(if rng.chance(70) { Synchronous::Transactions } else { Synchronous::Lean }),
-            has_journal: true,
+
             has_long_transactions: true,
             brokers: if rng.chance(40) { 3 } else { 1 },
             ..Self::draw_synchronous(2, rng)
@@ -261,7 +263,7 @@ impl Setup {
             turns_replication_on,
             excludes_orders: false,
             has_long_transactions: false,
-            has_journal: false,
+            is_lagging: false,
             has_topic_ids: true,
             has_world: false,
             // A fleet needs peers for them.
@@ -293,7 +295,8 @@ impl Setup {
 
     /// Whether the day is one episode of partitions or of a lost cluster, and nothing else.
     pub(crate) fn is_lean(&self) -> bool {
-        self.peers.is_some_and(|peers| peers.is_lean)
+        self.is_lagging
+            || self.peers.is_some_and(|peers| peers.is_lean)
             || matches!(self.synchronous, Some(Synchronous::Lean | Synchronous::Transactions))
     }
 
@@ -389,12 +392,12 @@ impl Setup {
             let keys = match day {
                 Synchronous::Lean => "timeout: 500ms",
                 Synchronous::Transactions => "timeout: 20s",
-                Synchronous::Clean if self.has_journal => "timeout: 5s",
+
                 Synchronous::Clean => return "replication: synchronous".to_owned(),
                 Synchronous::Unclean => "timeout: 1s, unclean_failover: true",
             };
-            let journal = if self.has_journal { ", journal: true" } else { "" };
-            format!("replication: synchronous\n    copy: {{ synchronous: {{ {keys}{journal} }} }}")
+
+            format!("replication: synchronous\n    copy: {{ synchronous: {{ {keys} }} }}")
         });
         let mode = match (self.is_replicated, self.is_one_log) {
             _ if let Some(mode) = synchronous.as_deref() => mode,
@@ -447,7 +450,8 @@ impl Setup {
 
 /// The seed that draws the set-up and the start of this one.
 pub(crate) fn start_of(seed: u64) -> u64 {
-    let first = [JOURNAL, SYNCHRONOUS].into_iter().find(|first| seed >= *first).unwrap_or(PEERS.start);
+    let first =
+        [MANIFESTS, JOURNAL, SYNCHRONOUS].into_iter().find(|first| seed >= *first).unwrap_or(PEERS.start);
     let lean = seed
         .checked_sub(first)
         .filter(|number| *number < ALL_RICH - PEERS.start && !number.is_multiple_of(RICH_EVERY));

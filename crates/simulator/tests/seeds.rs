@@ -152,6 +152,11 @@ fn transactions_outlive_their_cluster_with_a_journal() {
 }
 
 #[test]
+fn an_asynchronous_failover_leaves_transactions_whole_or_absent() {
+    simulate("--seeds 7000001..7000013");
+}
+
+#[test]
 fn planted_faults_are_found() {
     for (case, violation) in [
         ("duplicate", DUPLICATE),
@@ -207,9 +212,13 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Watermark => (synchronous, "the consumed record"),
         Rule::Commit => (synchronous, "has gone back"),
         Rule::Transaction => (transactions, "the acknowledged"),
-        Rule::Completion => (transactions, "has records without its offset"),
+        Rule::Completion => (Seeds(7_000_001, 1), "has records without its offset"),
         Rule::Flush => (Seeds(6_000_001, 1), "the acknowledged record"),
         Rule::Pending => (Seeds(6_000_001, 1), "has gone back"),
+        Rule::Manifest | Rule::WholeRecords => (Seeds(7_000_001, 1), "is half a transaction"),
+        Rule::WholeOffsets => (Seeds(7_000_001, 1), "has its offset without its records"),
+        Rule::Continuation => (Seeds(7_000_001, 1), "the continued record"),
+        Rule::Kept => (Seeds(7_000_001, 1), "is a duplicate"),
         Rule::Topic => (synchronous, "is missing"),
         Rule::Continuity => (synchronous, "follows a jump"),
         Rule::Resend => (synchronous, "is a duplicate"),

@@ -27,7 +27,7 @@ pub(super) async fn lines(
         good &= faults.is_empty();
         if v.replication_word(&chain.clusters) == "synchronous" {
             notes.extend(
-                pointsman_core::observe::replication::not_covered(v.copy.synchronous.journal)
+                pointsman_core::observe::replication::not_covered(v.copy.has_journal())
                     .iter()
                     .map(|what| format!("not covered on chain {}: {what}", chain.name)),
             );

@@ -40,7 +40,7 @@ pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
          primary: {{ bootstrap_servers: [{primary}], health: {{ timeout: 20s }} }}\n  \
          secondary: {{ bootstrap_servers: [{secondary}], health: {{ timeout: 20s }} }}\n\
          virtual_clusters:\n  main:\n    listen: 127.0.0.1:{port}\n    chain: [primary, secondary]\n    \
-         replication: synchronous\n    copy: {{ synchronous: {{ timeout: 20s, journal: true }} }}\n"
+         replication: synchronous\n    copy: {{ synchronous: {{ timeout: 20s }} }}\n"
     );
     let running = start_pointsman(&text).await?;
     let client = ClientConfig::new([format!("127.0.0.1:{port}")]);

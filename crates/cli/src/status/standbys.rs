@@ -68,6 +68,7 @@ pub(crate) fn standby_words(standby: &Value) -> Vec<String> {
     if let late @ 1.. = number(&standby["late_records"]) {
         lines.push(format!("  about {late} records are only on {cluster}, and follow when it is back"));
     }
+    lines.extend(standby["journal_error"].as_str().map(|why| format!("  {why}")));
     for of in list(&standby["discarded"]) {
         lines.push(format!(
             "  {} records of {}-{} were discarded: offsets {} to {} on {}",

@@ -2,6 +2,7 @@
 
 mod flink;
 mod journal;
+mod manifests;
 mod producer;
 
 use super::{client::*, world::*};

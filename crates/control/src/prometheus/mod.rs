@@ -311,6 +311,7 @@ pub const FAMILIES: &[Family] = &[
     replication::LAG_SECONDS,
     replication::LATE_RECORDS,
     replication::COMMITS_AGE_SECONDS,
+    replication::JOURNAL_BYTES,
     replication::FIRST_COPY_RATIO,
     replication::STOPPED_PARTITIONS,
     replication::READY,

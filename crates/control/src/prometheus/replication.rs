@@ -36,6 +36,14 @@ pub(super) const COMMITS_AGE_SECONDS: Family = family(
         standbys(i, p, |of| of.commits_age_seconds.map(number));
     },
 );
+pub(super) const JOURNAL_BYTES: Family = family(
+    "pointsman_replication_journal_bytes",
+    "gauge",
+    "Bytes of batches in the journal of transactions; a failover reads them.",
+    |i, p| {
+        standbys(i, p, |standby| Some(number(standby.journal_bytes)));
+    },
+);
 pub(super) const FIRST_COPY_RATIO: Family = family(
     "pointsman_replication_first_copy_ratio",
     "gauge",

@@ -1,6 +1,8 @@
 //! What the status says about the records on a standby.
 
-use super::kinds::{CHECKPOINTS, COMMITS, COPY_INCOMPLETE, COPY_STOPPED, LAG, LEFT_OUT, PENDING, STATE_COPY};
+use super::kinds::{
+    CHECKPOINTS, COMMITS, COPY_INCOMPLETE, COPY_STOPPED, JOURNAL, LAG, LEFT_OUT, PENDING, STATE_COPY,
+};
 use pointsman_core::{
     limits::COPY_SHORT_HISTORY,
     log::standby::Flaw,
@@ -59,6 +61,7 @@ pub(super) fn of_copier(
     let mut found = Vec::from_iter(flaws.iter().filter_map(|(flaw, kind, what)| {
         Some(kind.found(name, &format!("{what}; {}", example(worst(*flaw)?))))
     }));
+    found.extend(copy.journal_error.iter().map(|why| JOURNAL.found(name, why)));
     let behind = format!("{name} lacks {} records", copy.lag_records);
     let is_late =
         |topic: &&TopicCopy| topic.flaw < Some(Flaw::Rejoining) && topic.lag_seconds > max_lag.as_secs();

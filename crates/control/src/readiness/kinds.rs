@@ -282,6 +282,12 @@ pub(super) const WEAK_ETCD: Kind = Kind {
     consequence: "A further failure can prevent or delay a failover.",
     remedy: "Repair that member of etcd.",
 };
+pub(super) const JOURNAL: Kind = Kind {
+    check: "state",
+    severity: Warning,
+    consequence: "A failover aborts open transactions, and can show a part of a committed one.",
+    remedy: "Give Pointsman's user Create, Read and Write on the topics __pointsman-*, or set copy.journal to false.",
+};
 pub(super) const STATE_COPY: Kind = Kind {
     check: "state",
     severity: Warning,

@@ -92,6 +92,7 @@ impl Handover {
     pub(crate) fn share_with_peers(&self, chain: &str, lockstep: &mut Lockstep) {
         lockstep.add(&format!("producers {chain}"), &(self.commits.clone() as _));
         lockstep.add(&format!("offsets {chain}"), &(self.commits.offsets.clone() as _));
+        lockstep.add(&format!("committers {chain}"), &(self.commits.committers.clone() as _));
         lockstep.add(&format!("members {chain}"), &(self.members.clone() as _));
         lockstep.add(&format!("seeks {chain}"), &(self.members.seeks.clone() as _));
         lockstep.add(&format!("resets {chain}"), &(self.members.resets.clone() as _));

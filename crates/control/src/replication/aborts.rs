@@ -33,14 +33,8 @@ pub(super) fn start(link: &Arc<Link>) {
 
 /// Aborts what a replay has opened on one of the two clusters.
 pub(super) fn undo(link: &Arc<Link>, replay: &Replay) {
-    let opened = replay.transactions.iter().map(|open| InterruptedTransaction {
-        until_ms: open.until_ms,
-        transactional_id: open.name.clone(),
-        producer_id: open.target.producer.0,
-        producer_epoch: open.target.producer.1,
-        in_doubt: false,
-        continued: false,
-    });
+    let opened =
+        replay.transactions.iter().map(|open| InterruptedTransaction::half_of(open, open.target.producer));
     if let Some(side) = [&link.source, &link.target].into_iter().find(|side| side.id == replay.to) {
         spawn(link, side, opened);
     }

@@ -101,9 +101,18 @@ impl Follower {
             };
             let mut news =
                 CommitNews { standby: link.target.id, term, settled: Vec::new(), corrected: Vec::new() };
-            for group in self.due(&view, is_awaited).await {
-                if link.around.view.borrow().up.contains(&link.source.id) {
-                    self.turn(group, &mut news).await;
+            let (owed, before) =
+                if link.has_manifests { link.journal.owed_groups() } else { Default::default() };
+            let mut due = self.due(&view, is_awaited).await;
+            due.extend(owed.iter().map(|group| Box::from(&**group)));
+            for group in due {
+                let (is_up, owed) =
+                    (link.around.view.borrow().up.contains(&link.source.id), owed.get(&*group));
+                if is_up
+                    && self.turn(group, &mut news).await
+                    && let Some(group) = owed
+                {
+                    link.journal.note_paid(group.clone(), before);
                 }
             }
             if link.is_up() && self.pass.is_list_whole && !has_returned.load(Ordering::Relaxed) {
@@ -166,7 +175,8 @@ impl Follower {
         (pass.is_list_whole, pass.list_at) = (on_source && on_target, link.now() + pause);
     }
 
-    async fn turn(&mut self, group: Box<str>, news: &mut CommitNews) {
+    /// Returns whether it has succeeded.
+    async fn turn(&mut self, group: Box<str>, news: &mut CommitNews) -> bool {
         let Self { link, source, target, groups, .. } = self;
         let (plan, known) = (Plan::new(link, &group), groups.entry(group.clone()).or_default());
         let fault = Box::pin(
@@ -188,6 +198,7 @@ impl Follower {
             _ => {}
         }
         known.fault = fault;
+        known.fault.is_none()
     }
 
     /// The topics for which the active cluster now has all that the standby knew.

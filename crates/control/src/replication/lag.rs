@@ -238,6 +238,9 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
+            let journaled =
+                (link.end_with_journal(key, standing.copied) - standing.copied).min(standing.missing);
+            (standing.copied, standing.missing) = (standing.copied + journaled, standing.missing - journaled);
             let first = link.target.cluster.ends.start(name, index).unwrap_or(0);
             if first != partition.seen_start.0 {
                 partition.seen_start = (first, now);
@@ -263,7 +266,8 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
         topics.push(topic);
     }
     let commits_age_seconds = link.commits_copied.borrow().map(|at| now.saturating_sub(at).as_secs());
-    CopyProgress { is_ready, commits_age_seconds, topics: topics.into() }
+    let (journal_bytes, journal_error) = (link.journal.read(|journal| journal.bytes), link.journal.error());
+    CopyProgress { is_ready, commits_age_seconds, journal_bytes, journal_error, topics: topics.into() }
 }
 
 impl Common {

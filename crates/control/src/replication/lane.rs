@@ -2,8 +2,8 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
+    journal::gate,
     link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, free_later},
-    synchronous::Staging,
 };
 use crate::kafka::{CallError, Log};
 use pointsman_core::{
@@ -40,15 +40,15 @@ const PACKED_INLINE: usize = 128 << 10;
 pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, UNKNOWN_PRODUCER_ID];
 
 /// The lanes of a copier, by the cluster that they read, the node ids of their brokers, and their kind.
-pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], Kind), Entrance>, Arc<Staging>);
+#[derive(Default)]
+pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], Kind), Entrance>);
 
 /// No partition waits for one of another kind.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
-    Asynchronous,
-    Synchronous,
-    /// Synchronous, and its topic has had a transaction.
-    Transactional,
+struct Kind {
+    is_synchronous: bool,
+    /// Its topic has had a transaction.
+    is_transactional: bool,
 }
 
 type Entrance = mpsc::UnboundedSender<(Log, Copying)>;
@@ -108,11 +108,7 @@ impl Copying {
     }
 
     fn kind(&self, link: &Link, topic: &str) -> Kind {
-        match self.is_synchronous {
-            false => Kind::Asynchronous,
-            true if link.is_transactional(topic) => Kind::Transactional,
-            true => Kind::Synchronous,
-        }
+        Kind { is_synchronous: self.is_synchronous, is_transactional: link.is_transactional(topic) }
     }
 
     fn is_overtaken(&self, fetched: &Fetched) -> bool {
@@ -124,7 +120,7 @@ struct Lane {
     link: Arc<Link>,
     nodes: [i32; 2],
     kind: Kind,
-    staging: Arc<Staging>,
+
     source: Brokers,
     target: Brokers,
     partitions: BTreeMap<Log, Copying>,
@@ -138,10 +134,6 @@ struct Lane {
 }
 
 impl Lanes {
-    pub(super) fn new(staging: Arc<Staging>) -> Self {
-        Self(BTreeMap::new(), staging)
-    }
-
     pub(super) fn add(&mut self, link: &Arc<Link>, log: &Log, copying: Copying) -> Result<(), Fault> {
         let holder = link.side(copying.rest.cluster)?;
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
@@ -159,7 +151,7 @@ impl Lanes {
                 link: link.clone(),
                 nodes,
                 kind,
-                staging: self.1.clone(),
+
                 source,
                 target,
                 partitions: BTreeMap::new(),
@@ -193,7 +185,6 @@ impl Lane {
             self.partitions.extend(std::iter::from_fn(|| added.try_recv().ok()));
             self.sort_out_idle();
             if let Err(fault) = self.copy().await {
-                self.staging.end_waiver();
                 std::mem::take(&mut self.partitions)
                     .keys()
                     .for_each(|log| self.link.give_back(log, Err(fault.clone())));
@@ -202,17 +193,17 @@ impl Lane {
     }
 
     async fn copy(&mut self) -> Result<(), Fault> {
-        let (begun, mut fetched) = (self.link.now(), self.fetch().await?);
+        let mut fetched = self.fetch().await?;
         let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
         if !self.is_awaited() {
             self.link.pace(bytes).await;
         }
         self.note_transactions(&fetched);
         self.check();
-        if self.kind == Kind::Transactional && self.link.has_journal() {
+        if self.kind.is_transactional
+            && (self.link.has_manifests || (self.link.has_journal() && self.is_awaited()))
+        {
             self.await_journal(&mut fetched).await;
-        } else if self.kind == Kind::Transactional && !self.stage(&fetched, begun).await {
-            return Ok(());
         }
         self.note_batches(&fetched)?;
         let mut waiting = self.pack(fetched, bytes).await?;
@@ -231,42 +222,34 @@ impl Lane {
     }
 
     fn is_synchronous(&self) -> bool {
-        self.kind != Kind::Asynchronous
+        self.kind.is_synchronous
     }
 
     /// The next check then gives their topics to another lane.
     fn note_transactions(&mut self, fetched: &[(Log, Fetched)]) {
-        let Some((first, _)) = self.link.synchronous.as_ref().filter(|_| self.kind == Kind::Synchronous)
-        else {
-            return;
-        };
-        for ((topic, _), _) in fetched.iter().filter(|(_, fetched)| fetched.has_transaction()) {
-            first.transactional.add(topic);
+        let watched =
+            fetched.iter().filter(|((topic, _), _)| !self.kind.is_transactional && self.link.watches(topic));
+        for ((topic, _), _) in watched.filter(|(_, fetched)| fetched.has_transaction()) {
+            self.link.note_transactional(topic);
             // The partition may have been on its way here when another lane noted the topic.
             self.checked.1 = Now::ZERO;
         }
     }
 
-    /// Returns whether the transactions of a fetch may be copied.
-    async fn stage(&mut self, fetched: &[(Log, Fetched)], begun: Now) -> bool {
-        let open =
-            fetched.iter().filter(|(log, _)| self.partitions.get(log).is_some_and(|of| of.rest.end == OPEN));
-        let ends =
-            BTreeMap::from_iter(open.filter_map(|(log, of)| Some((log.clone(), of.end_of_commits()?))));
-        let is_admitted = !self.is_awaited() || self.staging.admits(&self.link, &ends, begun).await;
-        self.check();
-        is_admitted
-    }
-
-    /// Leaves out the partitions with a transaction whose markers the journal lacks.
+    /// Leaves out the transactions that the journal does not have whole.
     async fn await_journal(&mut self, fetched: &mut Vec<(Log, Fetched)>) {
-        let ends = fetched.iter().filter(|_| self.is_awaited()).filter_map(|(log, fetched)| {
+        let ends = fetched.iter().filter_map(|(log, fetched)| {
             let last = fetched.batches().ok()?.into_iter().rfind(|batch| batch.header.is_transactional())?;
             Some((log.clone(), self.partitions.get(log)?.rest.number(last.end())))
         });
         let ends = Vec::from_iter(ends);
-        let lacking = self.link.journal.await_markers(&ends).await;
-        fetched.retain(|(log, _)| !lacking.contains(log));
+        let limits = gate::await_records(&self.link, &ends).await;
+        fetched.retain_mut(|(log, fetched)| {
+            if let Some((limit, copying)) = limits.get(log).zip(self.partitions.get(log)) {
+                fetched.cut_transactions(copying.rest.offset(*limit));
+            }
+            !fetched.records.is_empty()
+        });
         self.check();
     }
 
@@ -316,7 +299,7 @@ impl Lane {
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
                 Ok(fetched) if fetched.stable <= offset => {
                     if fetched.stable < fetched.end && self.link.has_journal() {
-                        self.link.synchronous.iter().for_each(|(first, _)| first.transactional.add(&log.0));
+                        self.link.note_transactional(&log.0);
                     }
                     self.link.advance(&log, self.partitions[&log].cursor);
                     self.partitions[&log].mark(&self.link, &log);
@@ -332,7 +315,7 @@ impl Lane {
     fn sort_out_idle(&mut self) {
         let (idle, compared) = (&mut self.idle, &mut self.idle_compared);
         let (ends, now) = (&self.source.side.cluster.ends, self.link.now());
-        if self.kind != Kind::Asynchronous || idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
+        if self.kind.is_synchronous || idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
             self.partitions.append(idle);
         } else if std::mem::replace(compared, ends.reads()) != *compared {
             let ends = ends.all();
@@ -367,8 +350,7 @@ impl Lane {
     /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.
     fn check(&mut self) {
         let (link, holder) = (&self.link, &self.source.side);
-        let transactional = link.synchronous.as_ref().map_or(0, |(of, _)| of.transactional.revision());
-        let own = transactional + link.urgent_checks.load(Ordering::Relaxed);
+        let own = link.around.transactional.revision() + link.urgent_checks.load(Ordering::Relaxed);
         let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
         if revisions == self.checked.0 && link.now() < self.checked.1 && holder.id == link.source.id {
             return;

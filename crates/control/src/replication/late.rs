@@ -91,7 +91,16 @@ impl Deliverer {
         }
         let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
         let Range { start, end } = self.link.source.part(offsets.map(Ok))?;
-        let compared = records.compared_from(self.link.log(log).open().first);
+        let (spans, active) = (self.link.log(log), self.link.source.id);
+        // A journal may have brought some of them into the log.
+        let kept = Some(spans.rest_from(place.first, |_| 0)).filter(|kept| {
+            tail.is_none()
+                && kept.cluster == active
+                && place.cluster != active
+                && kept.end != OPEN
+                && Rule::Kept.holds()
+        });
+        let compared = records.compared_from(spans.open().first).min(kept.map_or(OPEN, |kept| kept.first));
         let mut delivery = Delivery { log: log.clone(), compared, records, start, order };
         self.compare(&mut delivery).await?;
         if let Some(history) = order.history.filter(|_| delivery.records.count() > 0) {

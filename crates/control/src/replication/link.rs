@@ -24,7 +24,7 @@ use pointsman_core::{
         copy::Cursor,
         settings::CLEANUP_POLICY,
         standby::Policy,
-        synchronous::{Marks, Synchronous},
+        synchronous::{Marks, Synchronous, TransactionalTopics},
     },
     observe::{
         replication::{CopyProgress, Discarded},
@@ -84,6 +84,7 @@ pub(crate) struct Around {
     pub(crate) facts: Option<Arc<Journal>>,
     /// Where a standby has its journal of transactions.
     pub(crate) journal_topic: Arc<str>,
+    pub(crate) transactional: Arc<TransactionalTopics>,
     /// Those of the present term.
     pub(crate) producers: Option<Producers>,
     pub(crate) groups: Arc<Groups>,
@@ -127,6 +128,8 @@ pub(crate) struct View {
     /// Bytes per second for each standby.
     pub(crate) rate: Option<NonZero<u64>>,
     pub(crate) synchronous: Option<Arc<Synchronous>>,
+    /// Whether the chain is asynchronous, and all instances have `copy.journal`.
+    pub(crate) has_manifests: bool,
     /// With `synchronous`: the clusters that another chain has too.
     pub(crate) shared: Vec<ClusterId>,
     /// The clusters that no other chain has, under any name.
@@ -158,7 +161,9 @@ pub(super) struct Link {
     pub(super) urgent_checks: AtomicU64,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
-    pub(super) journal: super::synchronous::journal::Shared,
+    pub(super) journal: super::journal::Shared,
+    /// See [`View::has_manifests`].
+    pub(super) has_manifests: bool,
     /// It has ended with a write in flight.
     pub(super) has_cut_write: AtomicBool,
     partitions: Mutex<BTreeMap<Log, Partition>>,
@@ -231,6 +236,7 @@ impl Link {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
             started: around.clock.now(),
             journal: Default::default(),
+            has_manifests: view.has_manifests,
             has_cut_write: false.into(),
             differed_ms: 0.into(),
             urgent_checks: 0.into(),
@@ -275,13 +281,25 @@ impl Link {
         self.synchronous.as_ref().is_some_and(|(of, _)| of.covers(topic))
     }
 
-    pub(super) fn has_journal(&self) -> bool {
-        self.synchronous.as_ref().is_some_and(|(first, _)| first.has_journal())
+    /// `copy.synchronous.timeout`.
+    pub(super) fn timeout(&self) -> Duration {
+        self.around.view.borrow().copy.synchronous.timeout
     }
 
-    /// Whether such a topic has had a transaction.
-    pub(super) fn is_transactional(&self, topic: &str) -> bool {
-        self.synchronous.as_ref().is_some_and(|(of, _)| of.transactional.has(topic) && of.covers(topic))
+    /// It has no effect on an asynchronous chain.
+    pub(super) fn vote(&self, vote: Vote) {
+        if let Some((first, _)) = &self.synchronous {
+            (self.around.ask)(Request::Vote(first.term, self.target.id, vote));
+        }
+    }
+
+    pub(super) fn is_in_sync(&self) -> bool {
+        self.around
+            .view
+            .borrow()
+            .synchronous
+            .as_ref()
+            .is_some_and(|present| present.in_sync.contains(&self.target.id))
     }
 
     /// Whether answers wait for the standby.

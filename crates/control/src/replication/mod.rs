@@ -7,6 +7,7 @@
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `replay.rs` | takes open transactions along at a planned switch |
+//! | `journal/` | keeps transactions whole, and open ones alive, over a failover |
 //! | `commits.rs` | copies committed offsets |
 //! | `cuts.rs` | finds logs that an unclean election has cut before their open span |
 //! | `deletions.rs` | repeats the deletions of clients |
@@ -26,11 +27,14 @@ mod cuts;
 mod deletions;
 mod ends;
 mod former;
+mod journal;
 mod lag;
 mod lane;
 mod late;
 mod link;
 mod listing;
+mod markers;
+mod offsets;
 mod partition;
 mod refusals;
 mod replay;
@@ -43,13 +47,13 @@ mod synchronous;
 mod topics;
 pub(crate) mod verify;
 
+pub(crate) use journal::{Recovered, Recovery};
 pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{
     Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, Side, View, Vote,
 };
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
-pub(crate) use synchronous::journal::{Recovered, Recovery};
 
 use crate::{clock::Clock, kafka::Log};
 use link::Link;
@@ -60,12 +64,12 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use synchronous::Staging;
+
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 /// The tasks that keep one standby up to date. They end when this is dropped.
-pub(crate) struct Copier(Arc<Link>, Arc<Staging>);
+pub(crate) struct Copier(Arc<Link>);
 
 /// Where the logs of a standby end after its copy.
 #[derive(Default)]
@@ -78,8 +82,8 @@ pub(crate) struct CopiedEnds {
 impl Copier {
     pub(crate) fn start(source: Side, target: Side, around: Around) -> Self {
         let link = Arc::new(Link::new(source, target, around));
-        let (tasks, staging) = (&link.around.tasks, Arc::new(Staging::new(&link.source)));
-        tasks.spawn(Box::pin(survey::run(link.clone(), lane::Lanes::new(staging.clone()))));
+        let tasks = &link.around.tasks;
+        tasks.spawn(Box::pin(survey::run(link.clone(), lane::Lanes::default())));
         tasks.spawn(Box::pin(late::run(link.clone())));
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(cuts::run(link.clone())));
@@ -89,8 +93,9 @@ impl Copier {
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);
+        journal::start(&link);
         aborts::start(&link);
-        Self(link, staging)
+        Self(link)
     }
 
     #[cfg(test)]
@@ -108,6 +113,7 @@ impl Copier {
         (self.0.around.has_permit)()
             && !self.0.writes.is_closed()
             && self.0.has_current_marks()
+            && self.0.has_manifests == self.0.around.view.borrow().has_manifests
             && self.0.restart_at.get().is_none_or(|at| self.0.now() < *at)
             && self
                 .clusters()
@@ -146,9 +152,19 @@ impl Copier {
     /// Ends the copy before a [`Recovery`]. It still has to be [closed](Self::close).
     pub(crate) fn stop(&self) -> impl Future<Output = ()> + Send + use<> {
         let (copier, patience) =
-            (Self(self.0.clone(), self.1.clone()), self.0.view().copy.synchronous.timeout);
+            (Self(self.0.clone()), if self.0.is_awaited() { self.0.timeout() } else { ENDS_WAIT });
         self.0.writes.close();
         async move { _ = copier.await_writes(patience.max(ENDS_WAIT)).await }
+    }
+
+    /// Whether its standby can have a journal; `None`: that is not known yet.
+    pub(crate) fn can_have_journal(&self) -> Option<bool> {
+        self.0.journal.is_possible()
+    }
+
+    /// Whether a failover may find something in that journal.
+    pub(crate) fn has_transactions(&self) -> bool {
+        self.0.has_transactions()
     }
 
     /// Returns whether all were answered.
@@ -219,14 +235,11 @@ impl Copier {
     pub(crate) fn close(self, elsewhere: Option<InUse>) -> impl Future<Output = CopiedEnds> + Send + use<> {
         self.0.writes.close();
         async move {
-            let Self(link, staging) = &self;
+            let Self(link) = &self;
             // A standby that answers wait for gets as much time as for any answer.
             let awaited = link.view().synchronous.filter(|_| link.is_awaited());
             let patience = awaited.map(|of| of.copy.synchronous.timeout.max(ENDS_WAIT));
-            let mut is_answered = self.await_writes(patience.unwrap_or(ENDS_WAIT)).await;
-            if let Some(patience) = patience.filter(|_| is_answered) {
-                is_answered = synchronous::complete_transactions(link, staging, patience).await;
-            }
+            let is_answered = self.await_writes(patience.unwrap_or(ENDS_WAIT)).await;
             let mut ends = timeout(ENDS_WAIT, ends::read(link, elsewhere)).await.unwrap_or_default();
             if let Some(patience) = patience {
                 let _ = timeout(patience, synchronous::complete_ends(link, &mut ends)).await;

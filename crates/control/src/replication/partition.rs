@@ -124,6 +124,13 @@ impl Partition {
     }
 }
 
+impl Fault {
+    pub(super) fn words(self) -> String {
+        let (Self::Transient(why) | Self::Lasting(why)) = self;
+        why
+    }
+}
+
 impl From<BadBatch> for Fault {
     fn from(error: BadBatch) -> Self {
         Self::Lasting(error.to_string())

@@ -11,9 +11,9 @@ pub(super) use target::{Transactions, init, send};
 use super::{
     aborts,
     brokers::Brokers,
+    journal::pending,
     link::{Change, Fault, Link, Owner, Producers, RETRY, Request},
     listing,
-    synchronous::journal::pending,
 };
 use crate::kafka::Log;
 use pointsman_core::{
@@ -98,6 +98,7 @@ async fn replay(
         from: link.source.id,
         to: link.target.id,
         tails: tails.clone(),
+        undecided: ReplayedTails::new(),
         transactions: Vec::new(),
     };
     let ids = link.transactional_ids.clone().lock_owned().await;

@@ -22,11 +22,18 @@ pub struct CopyConfig {
     pub rate: Option<NonZero<u64>>,
     /// Topics that get no copy, by the names that clients see.
     pub exclude: Vec<TopicPattern>,
+    /// `journal: false`.
+    pub lacks_journal: bool,
     /// Where answers wait for the copy.
     pub synchronous: SynchronousConfig,
 }
 
 impl CopyConfig {
+    /// Whether standbys are to have a [journal](crate::log::journal).
+    pub fn has_journal(&self) -> bool {
+        !self.lacks_journal
+    }
+
     /// Whether `exclude` names this topic.
     pub fn excludes(&self, topic: &str) -> bool {
         self.exclude.iter().any(|pattern| pattern.matches(topic))
@@ -43,10 +50,8 @@ impl CopyConfig {
         (clusters.len() > 1 && self.synchronous.applies_to(clusters)).then(|| {
             let patterns = [&self.synchronous.topics, &self.exclude]
                 .map(|all| Vec::from_iter(all.iter().map(ToString::to_string)));
-            let journal = if self.synchronous.journal { "journal" } else { "" };
-            pointsman_wire::crc::crc32c(
-                (serde_json::json!([patterns, clusters]).to_string() + journal).as_bytes(),
-            )
+
+            pointsman_wire::crc::crc32c(serde_json::json!([patterns, clusters]).to_string().as_bytes())
         })
     }
 }
@@ -57,6 +62,9 @@ impl fmt::Display for CopyConfig {
         let rate = self.rate.map_or("unlimited".into(), |rate| format!("{}/s", bytes_text(rate.get())));
         let exclude: Vec<String> = self.exclude.iter().map(ToString::to_string).collect();
         write!(f, "rate {rate}, exclude [{}]", exclude.join(", "))?;
+        if self.lacks_journal {
+            f.write_str(", journal false")?;
+        }
         if self.synchronous.is_used() { write!(f, ", synchronous: {}", self.synchronous) } else { Ok(()) }
     }
 }
@@ -124,6 +132,7 @@ pub(super) fn read_copy(
     }
     Some(CopyConfig {
         synchronous,
+        lacks_journal: table.get("journal").and_then(|field| field.boolean(problems)) == Some(false),
         rate: table.get("rate").and_then(|field| byte_rate(field, problems)).and_then(NonZero::new),
         exclude: table.get("exclude").map(|field| read_exclude(field, problems)).unwrap_or_default(),
     })
@@ -150,7 +159,7 @@ impl SynchronousConfig {
         self.timeout =
             table.get("timeout").and_then(|of| of.duration(SYNC_TIMEOUTS, problems)).unwrap_or(SYNC_TIMEOUT);
         self.refuses = table.get("without_standby").and_then(|of| of.choice(&words, problems)) == Some(true);
-        self.journal = table.get("journal").and_then(|field| field.boolean(problems)) == Some(true);
+
         self.unclean_failover =
             table.get("unclean_failover").and_then(|of| of.boolean(problems)) == Some(true);
     }
@@ -164,6 +173,6 @@ fn read_exclude(field: &Field<'_>, problems: &mut Problems) -> Vec<TopicPattern>
     read_patterns(field, "a topic, a pattern, or a list of them", remedy, "names of topics", problems)
 }
 
-const COPY: Keys = Keys { known: &["rate", "exclude", "synchronous"], later: &[] };
+const COPY: Keys = Keys { known: &["rate", "exclude", "journal", "synchronous"], later: &[] };
 const SYNCHRONOUS: Keys =
-    Keys { known: &["topics", "timeout", "without_standby", "unclean_failover", "journal"], later: &[] };
+    Keys { known: &["topics", "timeout", "without_standby", "unclean_failover"], later: &[] };

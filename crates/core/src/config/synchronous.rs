@@ -19,8 +19,6 @@ pub struct SynchronousConfig {
     pub refuses: bool,
     /// Whether a standby that is not in sync may take over without `--force`.
     pub unclean_failover: bool,
-    /// Whether standbys have a journal of open transactions.
-    pub journal: bool,
 }
 
 impl Default for SynchronousConfig {
@@ -32,7 +30,6 @@ impl Default for SynchronousConfig {
             timeout: SYNC_TIMEOUT,
             refuses: false,
             unclean_failover: false,
-            journal: false,
         }
     }
 }
@@ -67,8 +64,7 @@ impl fmt::Display for SynchronousConfig {
             duration_text(self.timeout),
             if self.refuses { "refuse" } else { "continue" },
             self.unclean_failover
-        )?;
-        if self.journal { f.write_str(", journal true") } else { Ok(()) }
+        )
     }
 }
 

@@ -60,12 +60,15 @@ pub struct Report {
     pub reads_amendments: bool,
     /// Its release continues replayed transactions.
     pub resumes_transactions: bool,
+    /// The chains on which it has `copy.journal`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub journals: Vec<Arc<str>>,
     /// The chains on which it has `replication: asynchronous`; `None`: its release cannot read a state with copies.
     pub copies: Option<Vec<Arc<str>>>,
     /// The scope of `replication: synchronous` on each chain that has it; `None`: its release cannot read a state with that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub synchronous: Option<BTreeMap<Arc<str>, u32>>,
-    /// The hashes of the synchronous topics that have had a transaction. The leader copies those.
+    /// The hashes of the topics that have had a transaction. The leader copies those.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub transactional: BTreeSet<u32>,
     /// By chain and standby: what the copiers had in use that a fence has ended. It has copied nothing since.

@@ -62,10 +62,6 @@ pub const SYNC_PRODUCERS: usize = 50_000;
 pub const SYNC_SHARED_PRODUCERS: usize = 2_000;
 /// Time between two replays of a Produce without idempotence, as the back-off of most clients.
 pub const SYNC_REPLAY: Duration = Duration::from_millis(100);
-/// Bytes of transactions that are staged for one standby. As many are read while the former ones are still held.
-pub const SYNC_STAGED_BYTES: usize = 64 << 20;
-/// Staging may take half of `copy.synchronous.timeout`, and at least this: it needs about 8 requests to each broker.
-pub const SYNC_STAGING: Duration = Duration::from_secs(1);
 /// Different hashes of topics with transactions. All of them take 4 KB in the report of an instance.
 pub const SYNC_TOPIC_HASHES: u32 = 1_024;
 /// Bytes of interrupted transactions in the history of a chain: 400 with ids of 40 bytes. Further ones are not aborted before their time-out.
@@ -84,3 +80,15 @@ pub const JOURNAL_TRANSACTIONS: usize = 10_000;
 pub const JOURNAL_ENDED_MS: i64 = 30_000;
 /// How long it keeps one beyond its time-out. Coordinators look for such ones every 10 s.
 pub const JOURNAL_OVERDUE_MS: i64 = 60_000;
+/// How long an asynchronous one withholds a commit for a missing marker. Kafka replaces a silent broker within 9 s.
+pub const JOURNAL_WITHHELD_MS: i64 = 30_000;
+/// It takes a partition in when the copy lacks no more stable offsets. A larger backlog is not written twice.
+pub const JOURNAL_BACKLOG: i64 = 100_000;
+/// Bytes of one manifest: about 10,000 partitions and offsets.
+pub const MANIFEST_BYTES: usize = 800_000;
+/// Bytes for the manifests of commits: 10,000 with 10 partitions each.
+pub const MANIFESTS_BYTES: usize = 8 << 20;
+/// How long they wait for a copier.
+pub const MANIFESTS_KEPT: Duration = Duration::from_secs(30);
+/// Bytes for the group members that commit in transactions: 20,000 with usual names. Beyond that all are forgotten until their next commit.
+pub const COMMITTERS_BYTES: usize = 4 << 20;

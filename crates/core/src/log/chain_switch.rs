@@ -48,6 +48,8 @@ pub struct ChainSwitch {
     pub has_overdue_copies: bool,
     /// What an accepted replay has written behind the copies on `to`.
     pub replayed: super::ReplayedTails,
+    /// See [`Replay::undecided`](super::Replay::undecided).
+    pub undecided: super::ReplayedTails,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }

@@ -91,6 +91,7 @@ fn inputs<'a>(switch: &'a ChainSwitch, topic: &str) -> impl PartialEq + use<'a> 
         table_ends,
         settled,
         has_overdue_copies,
+        undecided,
         replayed,
     } = switch;
     let row = |offsets: &'a LogOffsets| offsets.row(topic);
@@ -99,7 +100,7 @@ fn inputs<'a>(switch: &'a ChainSwitch, topic: &str) -> impl PartialEq + use<'a> 
         (cluster, [starts, ends].map(row), deleted.contains(topic), returned)
     });
     (
-        (from, to, in_doubt, in_sync, replayed.get(topic)),
+        (from, to, in_doubt, in_sync, replayed.get(topic), undecided.get(topic)),
         [*is_replicated, *is_in_fleet, *has_overdue_copies, topics.is_some(), polled.is_empty()],
         topics.as_ref().unwrap_or(likely).get(topic),
         [copied, tables, maybe_tables].map(|all| all.contains(topic)),
@@ -133,6 +134,7 @@ mod tests {
         let holding = Holding { starts: offsets(4, 0), ends: offsets(5, 7), deleted: set(6), returned };
         let switch = ChainSwitch {
             replayed: Default::default(),
+            undecided: Default::default(),
             generation: time.into(),
             seconds: time,
             from: ClusterId(0),

@@ -40,7 +40,11 @@ impl ChainSwitch {
         let tail = self.replayed.get(topic).and_then(|tails| tails.get(&partition));
         let tail =
             tail.filter(|tail| log.places(self.to).map(Places::stage) == Some(Stage::Void(tail.start)));
-        let (target, mut all) = self.exchanged(log, is_scattered, tail);
+        let undecided = tail.and_then(|_| self.undecided.get(topic)?.get(&partition));
+        let (mut target, mut all) = self.exchanged(log, is_scattered, tail.filter(|_| undecided.is_none()));
+        if tail.is_some() {
+            (target.diverged, target.is_void) = (None, false);
+        }
         // Without places nobody would know of the late records.
         if !target.is_whole && !is_scattered && !log.has_diverged() && !self.is_young(log, topic, partition) {
             return None;
@@ -74,7 +78,7 @@ impl ChainSwitch {
             }
         }
         let recovered =
-            tail.filter(|_| is_in_sync && self.in_sync.as_ref().is_some_and(|copy| copy.synchronous.journal));
+            tail.filter(|_| is_in_sync && self.in_sync.as_ref().is_some_and(|copy| copy.has_journal()));
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
         if (is_in_sync && (is_new || settled.is_some() || recovered.is_some())) || !Rule::Jump.holds() {
             first = shared.max(log.open().first);
@@ -94,9 +98,8 @@ impl ChainSwitch {
         spans.extend(log.spans().iter().filter(|span| span.cluster.is_foreign()));
         spans.sort_by_key(|span| span.first);
         spans.push(Span::open(first, self.to, real));
-        // Other clusters may have an outcome that the journal lacked, and no client is owed what follows.
-
-        let shared = recovered.map_or(shared, |tail| tail.start);
+        // Other clusters may have an outcome that the journal lacked. If it was in sync, no client is owed what follows.
+        let shared = recovered.or(undecided).map_or(shared, |tail| tail.start);
         for places in all.iter_mut().filter(|of| !of.spans.is_empty() && !of.cluster.is_foreign()) {
             places.is_void |= recovered.is_some() && places.cluster == self.from;
             if places.diverged.is_none_or(|before| before > shared) {
@@ -109,7 +112,7 @@ impl ChainSwitch {
         Log::of(spans)?.placed(all)
     }
 
-    /// The places of the target, and those of the standbys afterwards. A replayed tail counts on the target. On the source it is hidden,
+    /// The places of the target, and those of the standbys afterwards. A replayed tail is hidden on the source,
     /// because its transactions will be aborted there.
     fn exchanged(
         &self,
@@ -123,11 +126,8 @@ impl ChainSwitch {
             source = source.hiding_replayed(tail, log.open().offset(tail.end));
         }
         let mut all = [log.all_places(), &[source]].concat();
-        let mut target =
+        let target =
             all.extract_if(.., |of| of.cluster == self.to).last().unwrap_or_else(|| Places::none(self.to));
-        if replayed.is_some() {
-            (target.diverged, target.is_void) = (None, false);
-        }
         (target, all)
     }
 

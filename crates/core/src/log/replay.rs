@@ -18,6 +18,9 @@ pub struct Replay {
     pub to: ClusterId,
     /// What the target gets behind its copy.
     pub tails: ReplayedTails,
+    /// After an asynchronous failover: the ends of those tails, from the first transaction on that the source may have committed alone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub undecided: ReplayedTails,
     /// The transactions that are open on both.
     pub transactions: Vec<ReplayedTransaction>,
 }

@@ -13,7 +13,7 @@ pub enum Rule {
     Commit,
     /// The commit of a transaction waits.
     Transaction,
-    /// A failover completes the transactions whose copy has begun.
+    /// A failover writes the offsets of the commits in the journal.
     Completion,
     /// A new topic or partition waits.
     Topic,
@@ -31,6 +31,16 @@ pub enum Rule {
     Pending,
     /// A copied batch is recognised when it is resent.
     Resend,
+    /// An asynchronous journal withholds a commit until it has all markers of its manifest.
+    Manifest,
+    /// The copy of a transaction's records waits for that.
+    WholeRecords,
+    /// So does the copy of its offsets.
+    WholeOffsets,
+    /// An open transaction goes on only if the journal has all of its manifest.
+    Continuation,
+    /// A record that the journal has kept is not delivered late.
+    Kept,
     /// The copier follows its source, and reports what it lacks.
     Progress,
     /// A place is stored before its first batch is written.
@@ -99,7 +109,7 @@ static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 44] = [
+    pub const ALL: [(&str, Self); 49] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -113,6 +123,11 @@ impl Rule {
         ("flush", Self::Flush),
         ("pending", Self::Pending),
         ("resend", Self::Resend),
+        ("manifest", Self::Manifest),
+        ("whole-records", Self::WholeRecords),
+        ("whole-offsets", Self::WholeOffsets),
+        ("continuation", Self::Continuation),
+        ("kept", Self::Kept),
         ("progress", Self::Progress),
         ("stored-place", Self::StoredPlace),
         ("address", Self::Address),

@@ -21,6 +21,10 @@ pub struct CopyProgress {
     pub is_ready: bool,
     /// The age of its committed offsets; `None`: they were not copied yet.
     pub commits_age_seconds: Option<u64>,
+    /// The size of the batches in its journal of transactions.
+    pub journal_bytes: u64,
+    /// Why it has no such journal. In a fleet only the leader knows that.
+    pub journal_error: Option<String>,
     /// Ordered by name.
     pub topics: Arc<[TopicCopy]>,
 }

@@ -41,6 +41,8 @@ pub struct Commits {
     pub holders: Holders,
     /// What open transactions will commit for groups.
     pub offsets: Arc<PendingOffsets>,
+    /// The members that commit such offsets.
+    pub committers: Arc<super::committers::Committers>,
 }
 
 #[derive(Debug, Default)]

@@ -10,18 +10,25 @@
 
 mod chain_choice;
 mod interrupted;
+mod manifests;
 mod renewal;
 mod resumed;
 mod sharing;
 mod topic_usage;
 
-pub use interrupted::InterruptedTransaction;
+pub use interrupted::{InterruptedRecords, InterruptedTransaction};
 pub use renewal::Renewed;
 pub use resumed::OpenTransaction;
 pub use topic_usage::Companions;
 pub(crate) use topic_usage::Wait;
 
-use crate::{Now, fleet::lockstep::Outlet, limits::TRANSACTIONAL_IDS, producers::producer_ids::ProducerIds};
+use crate::{
+    Now,
+    fleet::lockstep::Outlet,
+    limits::TRANSACTIONAL_IDS,
+    log::journal::{Coverage, Manifest},
+    producers::producer_ids::ProducerIds,
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
@@ -56,6 +63,9 @@ struct Table {
     bytes: usize,
     /// For the present term of each chain.
     aliases: BTreeMap<i64, resumed::Aliases>,
+    /// The chains on which all instances have `copy.journal`, and whether they have manifests.
+    journaled: BTreeMap<usize, bool>,
+    ledger: manifests::Ledger,
     /// The chains on which no transaction may begin.
     held: BTreeSet<usize>,
     /// Topics that are being migrated. Their producers may begin no transaction.
@@ -90,6 +100,10 @@ struct Holder {
     timeout: Duration,
     seen: Now,
     open: Option<Open>,
+    /// Only on an asynchronous chain.
+    manifest: Manifest,
+    /// Requests from before this time belong to an earlier transaction.
+    ended_at: Now,
     /// The term in which the last transaction of this epoch has ended.
     ended_in: Option<i64>,
     /// The term and the epoch of its last transaction, if a coordinator has confirmed its commit.
@@ -187,6 +201,7 @@ impl Holders {
 
     /// The transaction of this producer has ended.
     pub fn ended(&self, producer: Identity) {
+        self.table().end_manifest(producer);
         self.edit(producer, |holder| {
             holder.ended_in = holder.open.map(|open| open.term).or(holder.ended_in);
             holder.committed = None;
@@ -268,7 +283,11 @@ impl Holders {
 
 impl Holder {
     fn bytes(&self) -> usize {
-        ENTRY + self.name.len() + PARTITION * self.begun.len() + self.usage.as_deref().map_or(0, Usage::bytes)
+        ENTRY
+            + self.manifest.bytes()
+            + self.name.len()
+            + PARTITION * self.begun.len()
+            + self.usage.as_deref().map_or(0, Usage::bytes)
     }
 
     /// Returns the bytes that the sequence numbers of the former renewal took.
@@ -338,6 +357,7 @@ impl Table {
             _ if held && begins => Next::Later,
             _ if !foreign => {
                 holder.open = begins.then_some(Open { term, until: now + holder.timeout });
+                self.merge_manifest(producer.id, Manifest::of(Coverage::Whole));
                 Next::Pass
             }
             (_, Renewal::Asked(at)) if now < at + RENEWAL => Next::Later,

@@ -95,6 +95,11 @@ impl ProducerIds {
         Self { term: self.term & !TERM | term, ..self }
     }
 
+    /// Whether theirs is the next term after one as it stands in ids.
+    pub(crate) fn follows(self, term: i64) -> bool {
+        self.term == term & !TERM | (1 + (term & TERM) % TERM)
+    }
+
     /// As it stands in ids. No two chains of a mesh have the same.
     pub fn term(&self) -> i64 {
         self.term

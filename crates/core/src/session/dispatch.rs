@@ -67,6 +67,7 @@ impl Session {
             tried: Tried::new(),
             state: State::Routing,
             amendment: None,
+            note: None,
             weight: 0,
         });
         Some((id, rule))
@@ -100,6 +101,7 @@ impl Session {
             tried,
             state,
             amendment: None,
+            note: None,
             weight: 0,
         });
         self.flush(now, out);

@@ -502,6 +502,7 @@ impl Session {
             if let Err(why) = self.before_reply(&mut done, now) {
                 return out.close_for(why);
             }
+            self.extend_manifest(&done, out);
             out.note_api(done.rule.key);
             if done.rule.key == ApiKey::INIT_PRODUCER_ID && !done.scan.keys.is_empty() {
                 out.awaits = Some(Updates::ALL);

@@ -1,5 +1,6 @@
 //! Clients of a few raw requests each. After an error they connect anew, to any instance, and retry.
 
+mod counting;
 mod lasting;
 
 use super::{
@@ -25,6 +26,8 @@ const PRODUCE: (ApiKey, i16) = (ApiKey::PRODUCE, 9);
 const BACKOFF: Duration = Duration::from_millis(50);
 /// Requests of a producer in flight.
 const PIPELINED: i32 = 3;
+/// The most that a counting producer begins.
+pub(super) const TRANSACTIONS: u32 = 15;
 const EMPTY_FETCHES: usize = 8;
 const RETRIABLE: [i16; 11] = [3, 5, 6, 7, 14, 15, 16, 19, 20, 51, 74];
 
@@ -64,7 +67,7 @@ impl Role {
         (Self::Transactional, 20),
         (Self::Creator, 10),
     ];
-    /// The same with a journal.
+    /// The same with long transactions.
     pub(super) const JOURNALED: [(Self, usize); 5] = [
         (Self::Idempotent, 100),
         (Self::Lasting, 100),
@@ -301,7 +304,11 @@ impl Client {
     }
 
     async fn producer(&mut self, transactional_id: Option<&str>) -> Result<Stamp, i16> {
-        let timeout_ms = if self.name.starts_with("Lasting") { 900_000 } else { 3_000 };
+        let timeout_ms = match &self.name {
+            name if name.starts_with("Lasting") => 900_000,
+            name if name.starts_with("Counting") => 20_000,
+            _ => 3_000,
+        };
         let request =
             Struct::new().with("TransactionalId", transactional_id).with("TransactionTimeoutMs", timeout_ms);
         let answer = self.call((ApiKey::INIT_PRODUCER_ID, 1), &request).await?;

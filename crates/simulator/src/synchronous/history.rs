@@ -27,6 +27,8 @@ pub(super) struct Told {
     pub(super) refusals: Vec<(String, bool)>,
     /// What clients have noticed themselves.
     pub(super) faults: Vec<String>,
+    /// On a day with a lagging copy: the first cluster is gone.
+    pub(super) is_lost: bool,
 }
 
 impl History {
@@ -45,13 +47,7 @@ impl History {
         );
     }
 
-    pub(super) fn judge(
-        &self,
-        found: &BTreeMap<Place, String>,
-        has_crashed: bool,
-        has_journal: bool,
-    ) -> Vec<String> {
-        let must_be_whole = has_journal || !has_crashed;
+    pub(super) fn judge(&self, found: &BTreeMap<Place, String>, has_crashed: bool) -> Vec<String> {
         let told = self.told();
         let parts = |value: &String| found.values().filter(|known| *known == value).count();
         let lost = told.records.iter().filter(|(_, place, value)| found.get(place) != Some(value));
@@ -66,7 +62,7 @@ impl History {
                 ("is no client's record", number.is_none()),
                 (
                     "is half a transaction",
-                    topic == OUTPUT && !writer.starts_with("Neighbour") && parts(value) < 2 && must_be_whole,
+                    topic == OUTPUT && !writer.starts_with("Neighbour") && parts(value) < 2,
                 ),
                 ("was not committed", told.uncommitted.contains(value)),
                 (
@@ -89,7 +85,7 @@ impl History {
         for (value, has_offset) in &told.in_doubt {
             match (has_offset, parts(value)) {
                 (true, 0 | 1) => faults.push(format!("{value} has its offset without its records")),
-                (false, 1..) if must_be_whole => {
+                (false, 1..) => {
                     faults.push(format!("{value} has records without its offset"));
                 }
                 _ => {}

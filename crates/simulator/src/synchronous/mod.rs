@@ -2,6 +2,7 @@
 
 mod clients;
 mod history;
+mod lagging;
 
 use crate::{
     family, log,
@@ -12,10 +13,10 @@ use crate::{
     sys,
 };
 use clients::{Client, Role};
-use history::History;
+use history::{History, Place};
 use pointsman_testkit::rng::Rng;
 use serde_json::Value;
-use std::{mem::ManuallyDrop, time::Duration};
+use std::{collections::BTreeMap, mem::ManuallyDrop, time::Duration};
 
 const LOG: &str = "log";
 /// The topic of transactions.
@@ -44,7 +45,7 @@ struct Day {
     history: History,
     /// The active cluster and the standby.
     clusters: [&'static str; 2],
-    /// An instance has died together with a cluster, so duplicates and partial transactions are allowed.
+    /// An instance has died together with a cluster, so duplicates are allowed.
     has_crashed: bool,
     failovers: usize,
 }
@@ -62,6 +63,10 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
     });
     [LOG, OUTPUT].iter().try_for_each(|topic| day.stage.create_topic(0, topic, 2, false))?;
     (0..setup.instances).for_each(|instance| day.stage.start_instance(instance));
+    if setup.synchronous.is_none() {
+        let faults = day.lose_lagging_cluster()?;
+        return Ok((format!("{:.0?}, digest {:016x}", sys::now(), sys::digest()), faults));
+    }
     day.lose_cluster(0)?;
     if day.stage.rng.chance(10) {
         if day.failovers > 0 && day.stage.rng.chance(50) {
@@ -71,9 +76,7 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
         }
         day.lose_cluster(1)?;
     }
-    let reading = day.client().read_all();
-    let mut reading = day.stage.machine.spawn(PROCESS, reading);
-    let found = day.stage.machine.finish(&mut reading, PATIENCE).ok_or("the logs cannot be read")?;
+    let found = day.read_all()?;
     let summary = format!(
         "{:.0?}, {} failovers, {} records, digest {:016x}",
         sys::now(),
@@ -81,7 +84,7 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
         found.len(),
         sys::digest()
     );
-    Ok((summary, day.history.judge(&found, day.has_crashed, setup.has_journal)))
+    Ok((summary, day.history.judge(&found, day.has_crashed)))
 }
 
 impl Day {
@@ -91,8 +94,8 @@ impl Day {
             chain["one_log"]["synchronous"]["protected"] == true
         })?;
         family::branch(&mut self.stage)?;
-        let has_journal = self.stage.setup.has_journal;
-        let transacts = has_journal || self.stage.setup.synchronous == Some(Synchronous::Transactions);
+        let are_long = self.stage.setup.has_long_transactions;
+        let transacts = are_long || self.stage.setup.synchronous == Some(Synchronous::Transactions);
         let (rng, latency) = (&mut self.stage.rng, self.stage.setup.latency);
         let all = [
             StandbyHangs,
@@ -116,12 +119,12 @@ impl Day {
             false => (time, latency * 12),
         };
         let (ends_early, hangs, crashes) =
-            (rng.chance(40), rng.chance(10), rng.chance(if has_journal { 25 } else { 5 }));
+            (rng.chance(40), rng.chance(10), rng.chance(if are_long { 25 } else { 5 }));
         log::note(&format!(
             "{trouble:?} for {time:?}, ends early: {ends_early}; the cluster hangs: {hangs}, with a crash: {crashes}"
         ));
         let mut tasks = Vec::new();
-        let roles: &[_] = match (has_journal, transacts) {
+        let roles: &[_] = match (are_long, transacts) {
             (true, _) => &Role::JOURNALED,
             (_, true) => &Role::TRANSACTING,
             _ => &Role::ALL,
@@ -150,7 +153,7 @@ impl Day {
         self.stage.lose(self.clusters[0], hangs);
         // A crash shortly before also loses what is known of the requests in flight.
         self.has_crashed |= crashes || (trouble == Crash && is_recent);
-        if crashes && has_journal {
+        if crashes && are_long {
             // Before or amid the replay.
             let after = self.part_of(Duration::from_millis(100) + latency * 100);
             self.stage.machine.run_for(after);
@@ -226,6 +229,22 @@ impl Day {
             }
             pause += pause / 2;
         }
+    }
+
+    fn read_all(&mut self) -> Result<BTreeMap<Place, String>, String> {
+        let reading = self.client().read_all();
+        self.finish(reading)
+    }
+
+    fn finish<T: Send + 'static>(
+        &mut self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T, String> {
+        let mut task = self.stage.machine.spawn(PROCESS, work);
+        self.stage
+            .machine
+            .finish(&mut task, PATIENCE)
+            .ok_or_else(|| "the logs cannot be read or written".into())
     }
 
     fn client(&mut self) -> Client {

@@ -38,6 +38,12 @@ pub fn flink() -> Result<Program, String> {
     with_pom(("flink", "2.2"), include_str!("../../kafka/flink-pom.xml"), ("Numbers", &sources), "-Xmx512m")
 }
 
+/// Streams with `exactly_once_v2`, beside three members of a group that transform in transactions.
+pub fn transforms() -> Result<Program, String> {
+    let sources = [("Transforms.java", include_str!("../../clients/java/transforms/Transforms.java"))];
+    program("kafka-streams", crate::kafka::VERSION, "Transforms", &sources)
+}
+
 fn with_pom(
     (name, version): (&str, &str),
     pom: &str,

@@ -16,7 +16,7 @@ pub(crate) use install::{
     spark,
 };
 pub use install::{Program, install, kafkajs_overlap, kafkajs_reconnect, share_consumer};
-pub use java::flink;
+pub use java::{flink, transforms};
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

@@ -1,13 +1,13 @@
-//! With `copy.synchronous.journal` they go on after a failover too.
+//! With `replication: synchronous` they go on after a failover too.
 
 use super::*;
 
-const INPUT: Partition<'_> = ("input", 0);
-const JOURNAL: &str = "__pointsman-main-journal";
+pub(super) const INPUT: Partition<'_> = ("input", 0);
+pub(super) const JOURNAL: &str = "__pointsman-main-journal";
 
 impl World {
     pub(super) fn journaled(self) -> Self {
-        self.synchronous("timeout: 20s, journal: true").impatient()
+        self.synchronous("timeout: 20s").impatient()
     }
 
     #[track_caller]
@@ -154,7 +154,7 @@ fn a_zombie_stays_fenced() {
 
 #[test]
 fn one_with_an_asynchronous_topic_and_a_direct_one_are_aborted_and_named() {
-    let world = World::new(2).synchronous("timeout: 20s, journal: true, topics: [orders]").start();
+    let world = World::new(2).synchronous("timeout: 20s, topics: [orders]").start();
     world.client.create(INPUT.0, 1, &[]);
     let mut producer = world.open_transaction(2);
     producer.send(&world.client, INPUT, "x");
@@ -177,7 +177,7 @@ fn a_reload_turns_it_on_under_an_open_transaction() {
     let config = &world.instances[0].config;
     let text = std::fs::read_to_string(config)
         .expect("a file")
-        .replace("asynchronous", "synchronous, copy: { synchronous: { timeout: 20s, journal: true } }");
+        .replace("asynchronous", "synchronous, copy: { synchronous: { timeout: 20s } }");
     std::fs::write(config, text).expect("written");
     assert!(
         std::process::Command::new(crate::support::BINARY)

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 #[derive(Clone)]
 pub(super) struct Producer {
-    name: &'static str,
+    pub(super) name: &'static str,
     /// Of the transaction protocol.
     version: i16,
     stamp: Stamp,
@@ -47,6 +47,17 @@ impl Producer {
             (TXN_OFFSET_COMMIT.0, 3 * self.version - 1),
             &request.with("Topics", topics(of, "CommittedOffset", offset)),
         );
+    }
+
+    /// One attempt to send an offset of `orders` as a member, with version 2 of the protocol.
+    pub(super) fn send_as(&self, client: &Client, member: &Struct, offset: i64) -> Result<Struct, String> {
+        let request = ["GroupId", "MemberId", "GenerationId"]
+            .into_iter()
+            .fold(self.signed(), |request, field| request.with(field, member.get(field).clone()));
+        client.try_call(
+            (TXN_OFFSET_COMMIT.0, 5),
+            &request.with("Topics", topics(("orders", 0), "CommittedOffset", offset)),
+        )
     }
 
     pub(super) fn commit(&mut self, client: &Client) {

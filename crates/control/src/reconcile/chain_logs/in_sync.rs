@@ -62,7 +62,7 @@ impl SyncSet {
     /// What sessions and copiers see; `None`: nothing waits, or will.
     pub(crate) fn view(
         &self,
-        (term, scope): (u32, Option<u32>),
+        (term, scope, is_journaled): (u32, Option<u32>, bool),
         copy: &Arc<CopyConfig>,
         clusters: impl Iterator<Item = ClusterId>,
     ) -> Option<Synchronous> {
@@ -85,7 +85,7 @@ impl SyncSet {
             awaited,
             recent: self.recent.clone(),
             waits: self.waits.clone(),
-            transactional: self.transactional.clone(),
+            is_journaled,
         })
     }
 }

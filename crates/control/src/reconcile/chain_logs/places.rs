@@ -36,6 +36,8 @@ pub(crate) struct Copiers {
     pub(crate) replayed: Option<Replayed>,
     /// With the generation of its failover.
     pub(crate) recovery: Option<(u64, Recovery)>,
+    /// The generation of the last failover that has done without one.
+    pub(crate) unrecovered: Option<u64>,
     /// Copiers that wait until their changes of a generation are stored.
     pub(crate) storing: Vec<(u64, oneshot::Sender<()>)>,
     /// The generation with the last change of a ledger.

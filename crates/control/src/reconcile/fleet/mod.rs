@@ -423,6 +423,12 @@ impl Reconciler {
             serves_all_migrations: true,
             reads_amendments: true,
             resumes_transactions: true,
+            journals: self
+                .chains
+                .iter()
+                .filter(|chain| chain.wants_journal())
+                .map(|chain| chain.id.name().into())
+                .collect(),
             copies: Some(
                 self.chains
                     .iter()
@@ -433,7 +439,7 @@ impl Reconciler {
             synchronous: Some(
                 self.chains
                     .iter()
-                    .filter_map(|of| of.synchronous_scope().map(|scope| (of.id.name().into(), scope)))
+                    .filter_map(|of| of.configured_scope().map(|scope| (of.id.name().into(), scope)))
                     .collect(),
             ),
             transactional: self.transactional_topics(),

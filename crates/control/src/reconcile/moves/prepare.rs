@@ -16,7 +16,7 @@ use pointsman_core::{
 
 impl Chain {
     /// The table of transactional producers, which the home chain keeps for all chains, and this chain's number in it.
-    fn holders<'a>(&'a self, all: &'a [Self]) -> (&'a Holders, usize) {
+    pub(in super::super) fn holders<'a>(&'a self, all: &'a [Self]) -> (&'a Holders, usize) {
         let own = || all.iter().filter(|chain| chain.is_of(self.id.virtual_cluster()));
         let number = own().position(|chain| chain.id == self.id).unwrap_or(0);
         (&own().next().unwrap_or(self).handover.commits.holders, number)
@@ -39,6 +39,7 @@ impl Chain {
         let replayed = self.accepted_replay().map(|replay| replay.transactions).unwrap_or_default();
         for open in &mut all {
             open.continued = replayed.iter().any(|replayed| replayed.name == open.transactional_id);
+            open.records.retain(|_| !open.continued);
         }
         Interrupted::new(left, all)
     }
@@ -70,7 +71,7 @@ impl Reconciler {
     pub(super) fn resumable_producers(&self, at: usize) -> Option<Producers> {
         let (chain, synchronous) = (&self.chains[at], &self.chains[at].copy.synchronous);
         let needs_standby =
-            chain.synchronous_scope().is_some() && synchronous.refuses && !synchronous.journal;
+            chain.synchronous_scope().is_some() && synchronous.refuses && !chain.has_synchronous_journal();
         let all_resume = self.others().all(|(_, report)| report.resumes_transactions);
         self.producers(at, chain.machine.term()).filter(|_| !needs_standby && all_resume)
     }

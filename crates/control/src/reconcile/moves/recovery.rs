@@ -1,7 +1,7 @@
 //! Between the fence of a failover and its logs, a standby with a journal replays that.
 
 use super::super::{chain::Chain, events::Event, reconciler::Reconciler};
-use crate::replication::{Recovered, Recovery};
+use crate::replication::{Copier, Recovered, Recovery};
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     log::ReplayStage,
@@ -15,10 +15,11 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Chain {
     fn needs_recovery(&self) -> bool {
         let Some((logs, active)) = self.one_log.as_ref().zip(self.machine.active()) else { return false };
-        self.copy.synchronous.journal
+        let has_manifests = logs.copiers.views.as_ref().is_some_and(|views| views.borrow().has_manifests);
+        (has_manifests || (self.has_synchronous_journal() && self.in_sync_since(active).is_some()))
             && !logs.is_on(active)
             && logs.moving.is_none_or(|moving| moving.kind() != Kind::Switch)
-            && self.in_sync_since(active).is_some()
+            && logs.copiers.unrecovered != Some(self.machine.since())
             && self.accepted_replay().is_none()
     }
 
@@ -28,14 +29,7 @@ impl Chain {
         let mut all = switch.interrupted.take().map(|list| list.transactions.to_vec()).unwrap_or_default();
         all.retain(|open| !continued.contains(&open.transactional_id));
         let open = replay.transactions.iter().filter(|open| continued.contains(&open.name));
-        all.extend(open.map(|open| InterruptedTransaction {
-            until_ms: open.until_ms,
-            transactional_id: open.name.clone(),
-            producer_id: open.source.producer.0,
-            producer_epoch: open.source.producer.1,
-            in_doubt: false,
-            continued: true,
-        }));
+        all.extend(open.map(|open| InterruptedTransaction::half_of(open, open.source.producer)));
         switch.interrupted = Interrupted::new(&logs.name(replay.from), all);
         Interrupted::trim(self.switches.iter_mut());
     }
@@ -56,11 +50,20 @@ impl Reconciler {
     /// Whether the logs have to wait. It begins the recovery if it can.
     pub(in super::super) fn awaits_recovery(&mut self, at: usize) -> bool {
         self.check_recovery(at);
-        let is_needed = self.chains[at].needs_recovery();
-        if is_needed {
-            self.start_recovery(at);
+        let chain = &self.chains[at];
+        let Some((logs, active)) =
+            chain.one_log.as_ref().zip(chain.machine.active()).filter(|_| chain.needs_recovery())
+        else {
+            return false;
+        };
+        if logs.copiers.recovery.is_some() {
+            return true;
         }
-        is_needed
+        let is_required = chain.synchronous_scope().is_some();
+        // A failover without transactions loses no time.
+        let is_used = logs.copiers.to(active).is_none_or(Copier::has_transactions)
+            || (is_required && chain.open_transactions(&self.chains, self.around.clock.now()) > 0);
+        is_used && (self.start_recovery(at).is_some() || is_required)
     }
 
     fn start_recovery(&mut self, at: usize) -> Option<()> {
@@ -71,7 +74,7 @@ impl Reconciler {
         let target = self.sides(at).find(|side| side.cluster.name == *active)?;
         let (around, producers) =
             (self.around_copier(at)?, self.producers(at, chain.machine.term().saturating_sub(1))?);
-        let stopped = logs.copiers.to(active).map(crate::replication::Copier::stop);
+        let stopped = logs.copiers.to(active).map(Copier::stop);
         let stopped = async move {
             if let Some(stopped) = stopped {
                 stopped.await;
@@ -93,17 +96,26 @@ impl Reconciler {
         outcome: Result<Recovered, String>,
     ) {
         self.check_recovery(at);
+        let is_required = self.chains[at].synchronous_scope().is_some();
         let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
         if logs.copiers.recovery.take_if(|(own, _)| *own == since).is_none() {
             return;
         }
         let recovered = match outcome {
             Ok(recovered) => recovered,
+            Err(why) if !is_required => {
+                tracing::warn!(
+                    virtual_cluster = id.name(),
+                    "the failover goes on without a journal, and can show a part of a transaction: {why}"
+                );
+                logs.copiers.unrecovered = Some(since);
+                return self.switch_logs(at);
+            }
             Err(why) => {
                 let why = format!("the journal cannot be replayed: {why}");
                 tracing::error!(
                     virtual_cluster = id.name(),
-                    "clients wait, because {why}; to go on without its records, turn copy.synchronous.journal off"
+                    "clients wait, because {why}; to go on without its records, turn copy.journal off"
                 );
                 (logs.fault, logs.switch_at) = (Some(why.clone()), self.around.clock.now() + RETRY);
                 return self.revert_switch(at, why);

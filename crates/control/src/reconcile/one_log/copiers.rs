@@ -30,6 +30,11 @@ impl Reconciler {
             self.note_copying(at);
         }
         let view = self.view_for_copiers(at);
+        let (holders, number) = self.chains[at].holders(&self.chains);
+        holders.set_journaled(
+            number,
+            self.agree_on_journal(&self.chains[at]).then(|| self.chains[at].configured_scope().is_none()),
+        );
         let Some(logs) = &mut self.chains[at].one_log else { return };
         if let Some((before, after)) = logs.copiers.views.as_ref().zip(view.as_ref()) {
             logs.forget_deleted(&self.clusters, [&before.borrow().topics, &after.topics]);
@@ -166,6 +171,7 @@ impl Reconciler {
             has_permit: Box::new(move || permission() == first || !Rule::Permit.holds()),
             facts: logs.journal(),
             journal_topic: format!("{}-journal", crate::state::copies::topic(&chain.id)).into(),
+            transactional: logs.sync.transactional.clone(),
             producers: self.producers(at, chain.machine.term()),
             groups: chain.handover.groups.clone(),
             members: chain.handover.members.clone(),
@@ -327,6 +333,7 @@ impl Reconciler {
             copy: chain.copy.clone(),
             rate: chain.copy.rate,
             synchronous: published.synchronous.clone(),
+            has_manifests: published.synchronous.is_none() && self.agree_on_journal(chain),
             shared: others.flat_map(|other| &other.clusters).filter_map(|name| logs.id(name)).collect(),
             exclusive: exclusive.filter_map(|name| logs.id(name)).collect(),
             serving: serving.filter_map(|name| logs.id(name)).collect(),

@@ -85,7 +85,8 @@ impl Reconciler {
                 .filter(|replay| replay.to == plan.switch.to && accepted.is_none());
             plan.topics.set_replay(ReplayStage::Begun, begun.as_ref());
             plan.topics.set_replay(ReplayStage::Accepted, accepted.as_ref());
-            plan.switch.replayed = accepted.map(|replay| replay.tails).unwrap_or_default();
+            (plan.switch.replayed, plan.switch.undecided) =
+                accepted.map(|replay| (replay.tails, replay.undecided)).unwrap_or_default();
         }
         Some(plan)
     }

@@ -22,14 +22,42 @@ const NO_QUORUM: &str = "it has no quorum";
 
 impl Chain {
     /// `None`: it has no `replication: synchronous`, or no standby.
-    pub(in super::super) fn synchronous_scope(&self) -> Option<u32> {
+    pub(in super::super) fn configured_scope(&self) -> Option<u32> {
         self.copy.synchronous_scope(&self.clusters).filter(|_| self.wants_copies())
+    }
+
+    /// The same as it is stored. So no release without a journal relies on a standby that has records only there.
+    pub(in super::super) fn synchronous_scope(&self) -> Option<u32> {
+        self.configured_scope().map(|scope| if self.has_synchronous_journal() { !scope } else { scope })
+    }
+
+    pub(in super::super) fn wants_journal(&self) -> bool {
+        self.wants_copies() && self.copy.has_journal()
+    }
+
+    /// Standbys get one, unless answers wait for some without it.
+    pub(in super::super) fn has_synchronous_journal(&self) -> bool {
+        let members = self
+            .one_log
+            .as_ref()
+            .map(|logs| &logs.sync.members)
+            .filter(|members| members.awaited().next().is_some());
+        self.wants_journal()
+            && self
+                .configured_scope()
+                .is_some_and(|scope| members.is_none_or(|members| members.scope() != scope))
     }
 
     pub(in super::super) fn synchronous(&self) -> Option<Arc<Synchronous>> {
         let logs = self.one_log.as_ref()?;
         let clusters = self.clusters.iter().filter_map(|name| logs.id(name));
-        logs.sync.view((self.machine.term(), self.synchronous_scope()), &self.copy, clusters).map(Arc::new)
+        logs.sync
+            .view(
+                (self.machine.term(), self.synchronous_scope(), self.has_synchronous_journal()),
+                &self.copy,
+                clusters,
+            )
+            .map(Arc::new)
     }
 
     /// Since when a standby has had all that was acknowledged or read.
@@ -135,7 +163,7 @@ impl Chain {
             wait_ms: waits.recent().map(|wait| wait.as_secs_f64() * 1e3),
             waits_total: waits.count.value(),
             wait_seconds_total: Duration::from_micros(waits.sum_us.value()).as_secs_f64(),
-            not_covered: not_covered(self.copy.synchronous.journal).into(),
+            not_covered: not_covered(self.has_synchronous_journal()).into(),
         })
     }
 
@@ -151,9 +179,12 @@ impl Reconciler {
         let (follows, chain) = (self.follows(), &self.chains[at]);
         let agree =
             self.agree_on_scope(chain) && self.others().all(|(_, report)| report.synchronous.is_some());
-        let scope = chain
-            .synchronous_scope()
-            .filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
+        let scope = if self.can_have_journal(chain) == Some(false) {
+            chain.configured_scope()
+        } else {
+            chain.synchronous_scope()
+        };
+        let scope = scope.filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
         let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
         let (journal, name, sync) = (logs.journal().filter(|_| follows), logs.name(standby), &mut logs.sync);
         let (input, reply) = match (vote, scope) {
@@ -235,7 +266,13 @@ impl Reconciler {
                 }
                 () if !self.agree_on_scope(chain) => DISAGREEMENT,
                 () if chain.machine.standing(&logs.name(*standby)) == Standing::Lost => NO_QUORUM,
-                () => return None,
+                () => match self
+                    .can_have_journal(chain)
+                    .filter(|can| *can != chain.has_synchronous_journal())?
+                {
+                    true => "it joins again with a journal",
+                    false => "it joins again without a journal",
+                },
             };
             Some((*standby, why.into()))
         }));
@@ -261,8 +298,26 @@ impl Reconciler {
         }
     }
 
+    /// Whether all instances that serve a chain have `copy.journal`.
+    pub(super) fn agree_on_journal(&self, chain: &Chain) -> bool {
+        let mut serving = self.others().filter(|(_, report)| report.chains.contains_key(chain.id.name()));
+        chain.wants_journal()
+            && serving.all(|(_, report)| report.journals.iter().any(|name| **name == *chain.id.name()))
+    }
+
+    /// For all instances and standbys; `None`: that is not known yet.
+    fn can_have_journal(&self, chain: &Chain) -> Option<bool> {
+        let all =
+            Vec::from_iter(chain.one_log.as_ref()?.copiers.running.iter().map(Copier::can_have_journal));
+        if !self.agree_on_journal(chain) || all.contains(&Some(false)) {
+            Some(false)
+        } else {
+            all.into_iter().min()?
+        }
+    }
+
     fn agree_on_scope(&self, chain: &Chain) -> bool {
-        let (name, own) = (chain.id.name(), chain.synchronous_scope());
+        let (name, own) = (chain.id.name(), chain.configured_scope());
         let mut serving = self.others().filter(|(_, report)| report.chains.contains_key(name));
         serving.all(|(_, report)| report.synchronous.as_ref().and_then(|all| all.get(name).copied()) == own)
     }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     kafka::{CallError, Log, admin::groups::Commits},
-    replication::link::Fault,
+    replication::{journal::gate, link::Fault},
 };
 use pointsman_core::{
     Now,
@@ -198,6 +198,12 @@ impl Turn<'_> {
         let Writes { mut standby, active, originals, has_conflict } = self.steps(present, found);
         if !Rule::Offsets.holds() {
             return Ok(());
+        }
+        let position = |log: &Log| {
+            self.plan.position(log, link.source.id, present.get(log)).filter(|_| standby.contains_key(log))
+        };
+        if !gate::await_offsets(link, self.plan.group, position).await {
+            return Err(link.target.transient("the journal lacks a part of the last transaction"));
         }
         // A correction would overrule the new entries too.
         let is_overruled = self.plan.corrections.contains_key(&link.source.id);

@@ -4,8 +4,8 @@ use crate::{
     kafka::{Log, admin::transactions::Ongoing},
     replication::{
         brokers::Brokers,
+        journal::pending,
         link::{Fault, Link, Owner},
-        synchronous::journal::pending,
     },
 };
 use pointsman_core::{
@@ -48,7 +48,7 @@ pub(super) async fn find(
 ) -> Result<Found, Fault> {
     let (mut transactions, mut tails) = (Vec::new(), Vec::new());
     let is_informed = shows_whole_transactions(source).await?;
-    let offsets = Box::pin(pending::known(link)).await?;
+    let offsets = Box::pin(pending::known(link, open)).await?;
     for open in open {
         let is_noted = offsets.contains_key(&open.alias.producer);
         let described = if is_informed || is_noted { describe(source, open).await? } else { None };

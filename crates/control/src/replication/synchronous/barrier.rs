@@ -3,9 +3,11 @@
 //! The requests of a transaction may have passed any instance, or a former process. So the active cluster is asked, and no memory.
 
 use super::{
+    super::{
+        markers::{await_markers, last_commit},
+        offsets::{ByGroup, Coordinators},
+    },
     Standby,
-    markers::{await_markers, last_commit},
-    offsets::{ByGroup, Coordinators},
 };
 use crate::{
     kafka::{

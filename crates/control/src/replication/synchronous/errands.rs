@@ -1,11 +1,6 @@
 //! Copies the offsets that answers wait for. All errands that are due share one round of requests.
 
-use super::{
-    Standby,
-    barrier::Barrier,
-    offsets::{ByGroup, Call, Coordinators, position},
-    until, words,
-};
+use super::{Standby, barrier::Barrier, until};
 use crate::{
     kafka::{
         CallError, Log,
@@ -14,6 +9,7 @@ use crate::{
     replication::{
         commits::Plan,
         link::{Fault, Side, Vote},
+        offsets::{ByGroup, Call, Coordinators, position},
     },
 };
 use pointsman_core::{
@@ -132,7 +128,7 @@ impl Runner {
             Fault::Transient(_) => lasted >= self.standby.timeout() + COPY_REQUEST && has_client(),
         };
         if is_overdue {
-            self.standby.vote(Vote::Behind(format!("offsets cannot be copied: {}", words(fault))));
+            self.standby.vote(Vote::Behind(format!("offsets cannot be copied: {}", fault.words())));
         }
     }
 

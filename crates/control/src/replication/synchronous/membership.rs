@@ -1,6 +1,6 @@
 //! When a standby comes into sync, and when answers have waited too long for it. The reconcile loop decides and stores both.
 
-use super::{Standby, journal, until, words};
+use super::{Standby, adoption, until};
 use crate::{
     kafka::{CallError, Log},
     replication::{
@@ -112,7 +112,7 @@ pub(super) async fn time_waits(standby: Standby) {
 impl Standby {
     /// First a trial that no client waits for. Then all instances wait for the standby, and it gets what they have answered before.
     async fn enter(&self, target: &mut Brokers) -> Result<(), String> {
-        let all = self.partitions();
+        let all = self.link.watched_partitions();
         if let Some(log) = all.iter().find(|log| self.link.whole_place(log).is_none()) {
             return Err(self.reason(log, "the first copy or the rejoin has not ended"));
         }
@@ -122,12 +122,12 @@ impl Standby {
             return Err(self.reason(log, "no leader of the standby reports its offsets"));
         }
         // A cluster creates its log of offsets at the first question, which takes a while.
-        let (side, mut admin) = target.controller().await.map_err(words)?;
+        let (side, mut admin) = target.controller().await.map_err(Fault::words)?;
         if let Err(Fault::Transient(why)) = side.ask(admin.coordinator("pointsman")).await {
             return Err(why);
         }
-        if self.link.has_journal() {
-            journal::prepare(self, target).await.map_err(words)?;
+        if self.link.has_journal() && self.link.journal.is_possible() != Some(false) {
+            adoption::prepare(self, target).await.map_err(Fault::words)?;
         }
         self.catch_up().await?;
         let (reply, confirmed) = oneshot::channel();
@@ -135,7 +135,7 @@ impl Standby {
         let Ok(generation) = confirmed.await else { return Ok(()) };
         self.catch_up().await?;
         if self.link.has_journal() {
-            Box::pin(journal::join(self)).await.map_err(words)?;
+            Box::pin(adoption::join(self)).await.map_err(Fault::words)?;
             self.catch_up().await?;
         }
         let (reply, stored) = oneshot::channel();

@@ -5,27 +5,25 @@
 //! | file | task |
 //! | --- | --- |
 //! | `watch.rs` | raises the marks of partitions that another instance copies |
-//! | `errands.rs` | copies offsets for commits. `barrier.rs` finds what a transaction needs, and `offsets.rs` asks the coordinators |
-//! | `staging.rs` | reads whole transactions before a lane copies them, and `completion.rs` writes their rest at a failover |
-//! | `journal/` | takes the place of those two with `copy.synchronous.journal` |
+//! | `errands.rs` | copies offsets for commits. `barrier.rs` finds what a transaction needs |
+//! | `notes.rs` | serves the answers that wait for a note in the [journal](super::journal) |
+//! | `adoption.rs` | notes the transactions that began before answers waited |
 //! | `membership.rs` | asks the reconcile loop to take the standby in, or to go on without it |
 
+mod adoption;
 mod barrier;
-mod completion;
 mod errands;
-pub(super) mod journal;
-mod markers;
 mod membership;
-mod offsets;
-mod staging;
+mod notes;
 mod watch;
 
-pub(super) use completion::complete_transactions;
-pub(super) use staging::Staging;
-
-use super::link::{Fault, Link, Request, Vote};
+use super::{
+    link::{Fault, Link, Vote},
+    markers,
+    offsets::{ByGroup, Coordinators},
+};
 use crate::kafka::{Log, admin::groups::Commits};
-use offsets::{ByGroup, Coordinators};
+
 use pointsman_core::{
     cluster::LogOffsets,
     log::synchronous::{Marks, PartitionId, Synchronous},
@@ -56,7 +54,7 @@ pub(super) fn start(link: &Arc<Link>) {
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Commits)));
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Barriers)));
     if link.has_journal() {
-        journal::start(&standby);
+        tasks.spawn(Box::pin(notes::run(standby.clone())));
     }
     tasks.spawn(Box::pin(membership::join(standby.clone())));
     tasks.spawn(Box::pin(membership::time_waits(standby)));
@@ -90,22 +88,9 @@ impl Standby {
         self.present().copy.synchronous.timeout
     }
 
-    /// The covered partitions of the active cluster, in order.
-    fn partitions(&self) -> Vec<Log> {
-        let (view, topology) = (self.link.view(), self.link.source.cluster.topology.load());
-        let covered = topology.topics.values().filter(|of| {
-            self.link.covers(&of.name) && (view.wants)(&of.name) && !view.logs.has_left(&of.name)
-        });
-        let mut all = Vec::from_iter(
-            covered.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))),
-        );
-        all.sort();
-        all
-    }
-
     fn partitions_by_leader(&self) -> Result<BTreeMap<i32, Vec<Log>>, Fault> {
         let mut led = BTreeMap::<i32, Vec<Log>>::new();
-        for log in self.partitions() {
+        for log in self.link.watched_partitions() {
             led.entry(self.link.source.leader(&log)?).or_default().push(log);
         }
         Ok(led)
@@ -142,15 +127,11 @@ impl Standby {
     }
 
     fn vote(&self, vote: Vote) {
-        (self.link.around.ask)(Request::Vote(self.first.term, self.link.target.id, vote));
+        self.link.vote(vote);
     }
 }
 
 /// Waits for a condition that registers the task's waker.
 async fn until(mut is_met: impl FnMut(&Waker) -> bool) {
     poll_fn(|cx| if is_met(cx.waker()) { Poll::Ready(()) } else { Poll::Pending }).await;
-}
-
-fn words((Fault::Transient(why) | Fault::Lasting(why)): Fault) -> String {
-    why
 }

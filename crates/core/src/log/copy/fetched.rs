@@ -104,13 +104,12 @@ impl Fetched {
         self.batches().unwrap_or_default().iter().any(|batch| batch.header.is_transactional())
     }
 
-    /// The offset behind its last record of a committed transaction.
-    pub fn end_of_commits(&self) -> Option<i64> {
-        self.batches()
-            .ok()?
-            .iter()
-            .rfind(|batch| batch.is_committed && batch.header.is_transactional())
-            .map(FetchedBatch::end)
+    /// Drops the first batch of a transaction that reaches beyond this offset, and all behind it.
+    pub fn cut_transactions(&mut self, end: i64) {
+        let Ok(batches) = self.batches() else { return };
+        let kept = batches.iter().take_while(|batch| !batch.header.is_transactional() || batch.end() <= end);
+        let bytes = kept.map(|batch| batch.bytes.len()).sum();
+        self.records.truncate(bytes);
     }
 
     /// Whether compaction has removed one of these offsets. The fetch has begun at the first of them.

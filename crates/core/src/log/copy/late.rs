@@ -110,7 +110,7 @@ pub struct LateRecords {
     direct_ms: i64,
     /// Those that were deliveries themselves, by timestamp and checksum. A failover back can bring their originals into the log.
     repeats: BTreeMap<(i64, u32), VecDeque<usize>>,
-    /// The numbers of those whose originals are there.
+    /// The numbers of those whose originals are there, or that a journal has brought there.
     returned: BTreeSet<i64>,
     has_deleted_keys: bool,
 }
@@ -168,6 +168,18 @@ impl LateRecords {
             let equal = equal.filter(|_| (span.real..span.end).contains(&record.offset));
             let found = equal.and_then(|all| all.pop_front_if(|at| self.records[*at].is(record)));
             self.returned.extend(found.map(|at| self.records[at].number));
+            Ok(())
+        })
+    }
+
+    /// A failover with a journal keeps the records behind a transaction that it lacks.
+    fn note_kept(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
+        batch.each(|record| {
+            let number = span.number(record.offset);
+            let same = self.records.binary_search_by_key(&number, |late| late.number).ok();
+            let is_kept = (span.real..span.end).contains(&record.offset)
+                && same.is_some_and(|at| self.records[at].is(record));
+            self.returned.extend(is_kept.then_some(number));
             Ok(())
         })
     }
@@ -250,6 +262,13 @@ impl Owed for LateRecords {
     }
 
     fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch> {
+        if span.first < self.place.number(self.next) && span.end != OPEN && span.cluster != self.place.cluster
+        {
+            self.note_kept(batch, span)?;
+            if span.number(batch.end()) <= self.place.number(self.next) {
+                return Ok(());
+            }
+        }
         // In the open span an equal record may be a new one.
         if batch.is_committed && span.end != OPEN && !self.repeats.is_empty() {
             self.note_originals(batch, span)?;

@@ -68,6 +68,23 @@ impl Unstable {
         self.aborted.extend(lost.map(|(id, first)| (id, first.offset..i64::MAX)));
     }
 
+    /// The first offset of a producer id's open transaction.
+    pub(crate) fn beginning(&self, id: i64) -> Option<i64> {
+        self.open.get(&id).map(|first| first.offset)
+    }
+
+    /// Whether a commit marker follows the batch of a producer id at this offset.
+    pub(crate) fn is_committed(&self, id: i64, offset: i64) -> bool {
+        self.beginning(id).is_none_or(|first| first > offset)
+            && !self.aborted.iter().any(|(own, offsets)| *own == id && offsets.contains(&offset))
+    }
+
+    /// Takes the transaction whose batches begin among these offsets for aborted, whatever its marker says.
+    pub(crate) fn undo(&mut self, id: i64, offsets: Range<i64>) {
+        let at = self.aborted.partition_point(|(_, own)| own.end < offsets.end);
+        self.aborted.insert(at, (id, offsets));
+    }
+
     /// No batch before this offset will be packed.
     pub(crate) fn forget_before(&mut self, offset: i64) {
         self.aborted.retain(|(_, own)| own.end >= offset);

@@ -2,14 +2,21 @@
 //!
 //! Partitions are read one after the other, and a coordinator writes markers in any order. So a *pass* over all partitions is repeated until
 //! one finds neither a marker nor a beginning. What a producer has open at such a seal is one transaction: the next begins only after all markers.
+//! That ends only if producers wait. An asynchronous chain makes one pass, and [withholds](Draft::withhold) what that has torn.
 
-use super::{Journal, Partition, Phase, Producer, Seal, Tail, beginnings};
+use super::{
+    Journal, Manifest, Partition, Phase, Producer, Seal, Tail, Withheld, beginnings, transaction::add_offsets,
+};
+use crate::limits::JOURNAL_WITHHELD_MS;
 use crate::log::{
-    Span,
+    Rule, Span,
     copy::{BadBatch, Fetched, FetchedBatch},
 };
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use uuid::Uuid;
 
 /// See the module.
@@ -65,7 +72,7 @@ impl Draft {
         self.seal.bytes
     }
 
-    /// Begins a tail at a last stable offset, before any batch is read.
+    /// Begins a tail at a stable offset, before any batch is read.
     pub fn begin(&mut self, partition: Partition, (ids, open): ([Uuid; 2], &Span), stable: i64, epoch: i32) {
         let tail = Tail {
             ids: ids.map(|id| id.as_u64_pair()),
@@ -166,6 +173,50 @@ impl Draft {
         self.seal.settled = before;
     }
 
+    /// The same for single groups.
+    pub fn settle_groups(&mut self, paid: BTreeMap<Arc<str>, i64>) {
+        self.seal.paid = paid;
+    }
+
+    /// After a pass: takes the commits since the last seal, and withholds those that lack a marker. Later ones of their producer wait too.
+    ///
+    /// Nothing waits for the `exempt` partitions. The pass has not reached the end of the `unread` ones.
+    pub fn withhold(
+        &mut self,
+        journal: &Journal,
+        new: &[Arc<Manifest>],
+        [exempt, unread]: [&BTreeSet<Partition>; 2],
+        now_ms: i64,
+    ) {
+        let is_known = |manifest: &Manifest| {
+            journal.withheld.iter().any(|commit| commit.manifest == *manifest)
+                || (manifest.parts().next().is_some() && journal.has_commit(manifest))
+        };
+        let new = new.iter().filter(|manifest| !is_known(manifest)).map(|manifest| (&**manifest, None));
+        let mut waiting = BTreeSet::new();
+        for (manifest, since_ms) in
+            journal.withheld.iter().map(|commit| (&commit.manifest, Some(commit.since_ms))).chain(new)
+        {
+            // This pass has begun after the acknowledgement, so the active cluster has lost that batch.
+            let is_lost = |partition, last| {
+                since_ms.is_some()
+                    && !unread.contains(partition)
+                    && self.tails.get(partition).is_some_and(|tail| tail.numbers().end <= last)
+            };
+            let waits = waiting.contains(&manifest.committer)
+                || manifest
+                    .unmarked(&self.tails)
+                    .any(|(partition, last)| !exempt.contains(partition) && !is_lost(partition, last));
+            let since_ms = since_ms.unwrap_or(now_ms);
+            if waits && now_ms.saturating_sub(since_ms) < JOURNAL_WITHHELD_MS && Rule::Manifest.holds() {
+                waiting.insert(manifest.committer);
+                self.seal.withheld.push(Withheld { since_ms, manifest: manifest.clone() });
+            } else if manifest.is_committed(&self.tails) {
+                add_offsets(&mut self.seal.committed, manifest.offsets.clone());
+            }
+        }
+    }
+
     /// `None`: it would change nothing.
     pub fn finish(mut self, is_whole: bool, journal: &Journal) -> Option<Seal> {
         let tails = Vec::from_iter(
@@ -173,6 +224,9 @@ impl Draft {
         );
         let is_same = tails.is_empty()
             && self.seal.settled == 0
+            && self.seal.paid.is_empty()
+            && self.seal.committed.is_empty()
+            && self.seal.withheld == journal.withheld
             && (is_whole, &self.seal.data) == (journal.is_whole, &journal.data);
         (!is_same).then_some(Seal { is_whole, tails, ..self.seal })
     }

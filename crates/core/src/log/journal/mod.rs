@@ -3,16 +3,18 @@
 //! Its *data* are batches that the copy cannot take yet. Its *index* is a list of [`Entry`], which every instance folds into a [`Journal`].
 
 mod draft;
+mod manifest;
 mod parts;
 mod transaction;
 
 pub use draft::{Draft, Trim};
+pub use manifest::{Batches, Coverage, Manifest, Withheld};
 pub use parts::Parts;
 pub use transaction::{Event, GroupOffsets, Note, Phase, Producer, Transaction};
 
 use super::{ClusterId, Span, copy::Unstable, synchronous::Partition};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use uuid::Uuid;
 
 /// A record of the index.
@@ -42,6 +44,14 @@ pub struct Seal {
     bytes: u64,
     /// The standby has the offsets that were owed before this entry.
     settled: i64,
+    /// The same for single groups.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    paid: BTreeMap<Arc<str>, i64>,
+    /// The offsets of the manifests that it makes whole.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    committed: GroupOffsets,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    withheld: Vec<Withheld>,
 }
 
 /// What the index says up to an offset.
@@ -68,6 +78,9 @@ pub struct Journal {
     pub transactions: BTreeMap<i64, Transaction>,
     /// Oldest first.
     pub owed: Vec<Owed>,
+    /// Only on an asynchronous chain, in the order of their commits.
+    #[serde(default)]
+    pub withheld: Vec<Withheld>,
 }
 
 /// The offsets of a committed transaction, until the standby has them.
@@ -124,7 +137,12 @@ impl Tail {
         self.offsets.start.saturating_add(self.shift())..self.offsets.end.saturating_add(self.shift())
     }
 
-    /// The number before which all transactions have their markers here. The copy may go so far.
+    /// The number at which the open transaction of a producer id begins.
+    fn beginning(&self, id: i64) -> Option<i64> {
+        self.unstable.beginning(id).map(|offset| offset.saturating_add(self.shift()))
+    }
+
+    /// The number before which all transactions have their markers here.
     pub fn stable(&self) -> i64 {
         let first = self.unstable.beginnings().map(|(_, offset)| offset).min();
         first.unwrap_or(self.offsets.end).saturating_add(self.shift())
@@ -166,7 +184,16 @@ impl Journal {
             self.tails.remove(&partition);
             self.tails.extend(tail.map(|tail| (partition, tail)));
         }
-        self.owed.retain(|owed| owed.since >= seal.settled);
+        let is_paid = |owed: &Owed| owed.offsets.keys().all(|group| seal.paid.get(group) > Some(&owed.since));
+        self.owed.retain(|owed| owed.since >= seal.settled && !is_paid(owed));
+        self.withheld = seal.withheld;
+        for (group, more) in seal.committed {
+            // One entry for each group, however long the standby refuses it.
+            let known = self.owed.extract_if(.., |owed| owed.offsets.contains_key(&group)).last();
+            let mut offsets = known.map(|owed| owed.offsets).unwrap_or_default();
+            transaction::add_offsets(&mut offsets, [(group, more)].into());
+            self.owed.push(Owed { since: offset, producer: -1, offsets });
+        }
         for (producer, phase) in seal.outcomes {
             let known = self.transactions.get_mut(&producer.0).filter(|known| known.producer == producer);
             let offsets = known.map(|known| known.end(phase, at_ms)).unwrap_or_default();

@@ -124,16 +124,7 @@ impl Transaction {
                 self.add(Event::Wrote(bases));
                 self.bases.extend(newer);
             }
-            Event::Offsets(groups) => {
-                for (group, mut offsets) in groups {
-                    let known = self.offsets.entry(group).or_default();
-                    // The sort is stable, so the newer one stays.
-                    offsets.append(known);
-                    offsets.sort_by(|a, b| a.0.cmp(&b.0));
-                    offsets.dedup_by(|a, b| a.0 == b.0);
-                    *known = offsets;
-                }
-            }
+            Event::Offsets(groups) => add_offsets(&mut self.offsets, groups),
             Event::Ended(..) | Event::Replaced(_) | Event::Abandoned => {}
         }
     }
@@ -197,5 +188,16 @@ impl Journal {
         // After a restart an instance knows only the default time-out.
         (known.name, known.timeout_ms) = (name.or(known.name.take()), timeout_ms.max(known.timeout_ms));
         known.add(event);
+    }
+}
+
+pub(super) fn add_offsets(all: &mut GroupOffsets, newer: GroupOffsets) {
+    for (group, mut offsets) in newer {
+        let known = all.entry(group).or_default();
+        // The sort is stable, so the newer one stays.
+        offsets.append(known);
+        offsets.sort_by(|a, b| a.0.cmp(&b.0));
+        offsets.dedup_by(|a, b| a.0 == b.0);
+        *known = offsets;
     }
 }

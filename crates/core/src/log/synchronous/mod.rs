@@ -30,7 +30,7 @@ use std::{
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InSync {
-    /// The [scope](CopyConfig::synchronous_scope) for which that holds.
+    /// The [scope](CopyConfig::synchronous_scope) for which that holds. With a journal all its bits are inverted.
     pub scope: u32,
     /// Since when each is in sync, in milliseconds of Unix time. `None`: it is joining, and may lack what was answered before.
     pub standbys: BTreeMap<ClusterId, Option<u64>>,
@@ -45,6 +45,8 @@ pub struct Synchronous {
     pub copy: Arc<CopyConfig>,
     /// Its scope. `None`: the stored decision was made for another one, so all topics wait until that is revoked.
     pub scope: Option<u32>,
+    /// Whether that is the scope with a journal.
+    pub is_journaled: bool,
     /// The marks of every standby.
     pub marks: BTreeMap<ClusterId, Arc<Marks>>,
     /// The standbys that answers wait for.
@@ -55,8 +57,6 @@ pub struct Synchronous {
     pub recent: Arc<RecentBatches>,
     /// Shared between snapshots.
     pub waits: Arc<Waits>,
-    /// Shared between snapshots.
-    pub transactional: Arc<TransactionalTopics>,
 }
 
 /// The time that acknowledgements have waited for standbys.
@@ -84,7 +84,7 @@ impl Synchronous {
 
     /// Whether standbys have a [journal](super::journal).
     pub fn has_journal(&self) -> bool {
-        self.copy.synchronous.journal
+        self.is_journaled
     }
 
     /// Whether writes are refused now.

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 /// What synchronous replication does not cover, for the status and for `check --live`.
 pub const NOT_COVERED: [&str; 2] = [
-    "a commit in flight at a failover can be partly visible if Pointsman dies too, above 64 MiB, after transactions have overlapped or \
-     a broker was down for half of copy.synchronous.timeout, before Kafka 3.0, or without Describe on its transactional id",
+    "without a journal, a failover aborts open transactions, and a commit in flight can be partly visible",
     "an open transaction delays other writers of its partitions, and after copy.synchronous.timeout the standby leaves",
 ];
 

@@ -39,6 +39,10 @@ pub struct StandbyCopy {
     pub discarded: Vec<Discarded>,
     /// The age of its committed offsets; `None`: they were not copied yet.
     pub commits_age_seconds: Option<u64>,
+    /// The size of the batches in its journal of transactions.
+    pub journal_bytes: u64,
+    /// Why it has no such journal. In a fleet only the leader knows that.
+    pub journal_error: Option<String>,
     /// How much it has of all topics that have not stopped; `None`: no topic is in its first copy.
     pub first_copy_percent: Option<u64>,
     /// The number of its topics. Excluded ones do not count.
@@ -80,6 +84,8 @@ impl StandbyCopy {
             lag_records: all().map(|of| of.lag_records).fold(0, u64::saturating_add),
             lag_seconds: all().map(|of| of.lag_seconds).max().unwrap_or(0),
             commits_age_seconds: progress.commits_age_seconds,
+            journal_bytes: progress.journal_bytes,
+            journal_error: progress.journal_error.clone(),
             first_copy_percent: all()
                 .any(|of| of.state == CopyState::FirstCopy)
                 .then(|| percent(&progress.topics)),

@@ -44,7 +44,14 @@ impl Interrupted {
             *room = rest.unwrap_or(*room);
             rest.is_some()
         });
-        self.transactions = fitting.cloned().collect();
+        let mut fitting = Vec::from_iter(fitting.cloned());
+        // The copier needs the ids, so records only get what is left.
+        for transaction in &mut fitting {
+            transaction.records.retain(|records| {
+                room.checked_sub(ENTRY_BYTES + records.topic.len()).inspect(|rest| *room = *rest).is_some()
+            });
+        }
+        self.transactions = fitting.into();
     }
 }
 
@@ -56,6 +63,7 @@ mod tests {
     fn a_full_list_keeps_the_latest_time_outs_that_fit_and_counts_all() {
         let all = [(1, 10), (4, 30_000), (3, 10), (2, 10)].map(|(until_ms, length)| InterruptedTransaction {
             until_ms,
+            records: Vec::new(),
             transactional_id: "x".repeat(length).into(),
             producer_id: 0,
             producer_epoch: 0,

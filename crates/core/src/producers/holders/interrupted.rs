@@ -1,10 +1,13 @@
 //! The transactions that are open in a term that has ended.
 
 use super::{Holders, Identity};
-use crate::{Now, producers::producer_ids::ProducerIds};
+use crate::{Now, log::ReplayedTransaction, producers::producer_ids::ProducerIds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+
+/// Partitions that are listed for one transaction.
+const LISTED: usize = 100;
 
 /// A transaction as its cluster knows it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +26,39 @@ pub struct InterruptedTransaction {
     /// Whether it was replayed, and goes on on the new cluster.
     #[serde(default)]
     pub continued: bool,
+    /// On an asynchronous chain: its acknowledged records in up to 100 partitions, unless it goes on.
+    #[serde(default)]
+    pub records: Vec<InterruptedRecords>,
+}
+
+/// The batches of an interrupted transaction in one partition. Those of other producers can lie between them.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct InterruptedRecords {
+    /// As clients name it.
+    pub topic: Arc<str>,
+    /// Its index.
+    pub partition: i32,
+    /// The offset that the producer has got for its first batch.
+    pub first_batch: i64,
+    /// The same for its last one.
+    pub last_batch: i64,
+}
+
+impl InterruptedTransaction {
+    /// The half of a replayed transaction that has this producer.
+    pub fn half_of(open: &ReplayedTransaction, (producer_id, producer_epoch): (i64, i16)) -> Self {
+        let (until_ms, transactional_id) = (open.until_ms, open.name.clone());
+        Self {
+            until_ms,
+            transactional_id,
+            producer_id,
+            producer_epoch,
+            in_doubt: false,
+            continued: true,
+            records: Vec::new(),
+        }
+    }
 }
 
 impl Holders {
@@ -32,7 +68,16 @@ impl Holders {
         let open = table.producers.iter().filter_map(|(id, holder)| {
             let left = holder.open.filter(|open| open.term == ids.term())?.until.checked_sub(now)?;
             let there = table.upstream(Identity { id: *id, epoch: holder.epoch }, ids);
+            let records = holder.manifest.parts().take(LISTED).map(
+                |((topic, partition), (first_batch, last_batch))| InterruptedRecords {
+                    topic: topic.clone(),
+                    partition: *partition,
+                    first_batch,
+                    last_batch,
+                },
+            );
             Some(InterruptedTransaction {
+                records: records.collect(),
                 until_ms: now_ms.saturating_add(left.as_millis().try_into().ok()?),
                 transactional_id: holder.name.clone(),
                 producer_id: there.id,
@@ -62,7 +107,7 @@ mod tests {
             holders.opened(producer, term, Now::ZERO);
         }
         holders.renewed(renewed, 1, Some(Identity { id: 70, epoch: 5 }));
-        holders.committing(born);
+        holders.committing(born, ids);
         holders.ended(ended);
 
         let all = holders.interrupted(ids, Now::from_secs(4), 100).into_iter();

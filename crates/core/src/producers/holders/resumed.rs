@@ -25,6 +25,8 @@ pub struct OpenTransaction {
     pub client: Identity,
     /// The same on its cluster.
     pub alias: Alias,
+    /// Only on an asynchronous chain.
+    pub manifest: crate::log::journal::Manifest,
 }
 
 impl Holders {
@@ -43,7 +45,7 @@ impl Holders {
             }
             let there = table.upstream(client, ids);
             let alias = Alias { producer: (there.id, there.epoch), begun: Vec::from_iter(begun) };
-            OpenTransaction { name: holder.name.clone(), client, alias }
+            OpenTransaction { name: holder.name.clone(), client, alias, manifest: holder.manifest.clone() }
         }));
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all

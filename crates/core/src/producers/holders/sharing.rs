@@ -8,13 +8,15 @@
 //! | producer and epoch | the later successor, with all its parts |
 //! | transaction | the later one; an open one rather than none. One that is open on two chains is lost |
 //! | renewal | the later step; of two claims that of the higher process id |
-//! | first sequence numbers, topics | those of both |
+//! | first sequence numbers, topics, the manifest | those of both |
 
 use super::{Holder, Holders, Identity, Open, Renewal, Table};
 use crate::{
     Now,
     fleet::lockstep::{Outlet, Scope},
     limits::{LOCKSTEP_PARTITIONS, REPLACED_PRODUCERS},
+    log::journal::Manifest,
+    producers::producer_ids::ProducerIds,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -28,6 +30,9 @@ const TWO_CHAINS: i64 = i64::MAX;
 
 /// A partition, and the sequence number at which the client was when its id was renewed.
 type Begun = ((Arc<str>, i32), i32);
+
+/// What an entry adds: first sequence numbers, topics, and to the manifest.
+type Parts<'a> = (&'a [Begun], &'a [Arc<str>], Manifest);
 
 /// What peers know of a producer.
 #[derive(Debug, Default)]
@@ -85,6 +90,8 @@ struct Entry {
     /// Only new ones, as a rule.
     begun: Vec<Begun>,
     topics: Vec<Arc<str>>,
+    #[serde(default)]
+    manifest: Manifest,
 }
 
 impl Holders {
@@ -103,9 +110,14 @@ impl Holders {
         self.table().holder(producer).is_some_and(|holder| matches!(holder.renewal, Renewal::Claimed(_)))
     }
 
-    /// A commit goes to its coordinator.
-    pub(crate) fn committing(&self, producer: Identity) {
-        self.edit(producer, |holder| holder.is_committing = holder.open.is_some());
+    /// A commit goes to the coordinator of a term.
+    pub(crate) fn committing(&self, producer: Identity, ids: ProducerIds) {
+        let mut table = self.table();
+        let committer = Some(table.upstream(producer, ids).id);
+        let Some(holder) = table.holder(producer) else { return };
+        holder.is_committing = holder.open.is_some();
+        table.merge_manifest(producer.id, Manifest { committer, ..Manifest::default() });
+        table.announce(producer.id);
     }
 
     /// With peers: whether a commit may be the retry of one that was carried out. Its answer may have been lost with another instance.
@@ -143,10 +155,10 @@ impl Holders {
         for (id, holder) in &table.producers {
             let topics = Vec::from_iter(holder.usage.iter().flat_map(|usage| usage.recent(now)));
             let begun = Vec::from_iter(holder.begun.clone());
-            table.send(&holder.entry(*id, &[], &topics, now));
+            table.send(&holder.entry(*id, (&[], &topics, holder.manifest.clone()), now));
             begun
                 .chunks(LOCKSTEP_PARTITIONS)
-                .for_each(|begun| _ = table.send(&holder.entry(*id, begun, &[], now)));
+                .for_each(|begun| _ = table.send(&holder.entry(*id, (begun, &[], Manifest::default()), now)));
         }
     }
 
@@ -231,12 +243,24 @@ impl Table {
         }
     }
 
+    /// A new state has the whole manifest, because peers drop theirs when the transaction gets another number.
     pub(super) fn announce_with(&mut self, id: i64, begun: &[Begun], topics: &[Arc<str>]) {
-        let (Some(outlet), Some(holder)) = (&self.outlet, self.producers.get_mut(&id)) else { return };
+        let is_state = self.outlet.is_some() && begun.is_empty() && topics.is_empty();
+        let manifest = self.producers.get(&id).filter(|_| is_state).map(|holder| holder.manifest.clone());
+        self.announce_parts(id, (begun, topics, manifest.unwrap_or_default()));
+    }
+
+    pub(super) fn announce_manifest(&mut self, id: i64, change: Manifest) -> Option<u64> {
+        self.announce_parts(id, (&[], &[], change))
+    }
+
+    fn announce_parts(&mut self, id: i64, parts: Parts<'_>) -> Option<u64> {
+        let (outlet, holder) = (self.outlet.as_ref()?, self.producers.get_mut(&id)?);
         holder.count_changes(outlet.process);
-        let update = outlet.announce(&(self.era, holder.entry(id, begun, topics, holder.seen)));
+        let update = outlet.announce(&(self.era, holder.entry(id, parts, holder.seen)));
         let shared = holder.shared.get_or_insert_default();
         (shared.update, shared.is_hearsay) = (update, false);
+        Some(update)
     }
 
     fn shared(&self, id: i64) -> Option<&Shared> {
@@ -262,7 +286,7 @@ impl Table {
         is_confirmed
     }
 
-    fn merge(&mut self, entry: Entry, now: Now) -> Option<(Arc<str>, Duration)> {
+    fn merge(&mut self, mut entry: Entry, now: Now) -> Option<(Arc<str>, Duration)> {
         let known = self.names.get(&entry.name).and_then(|id| {
             self.producers
                 .get(id)
@@ -279,10 +303,16 @@ impl Table {
         self.bytes -= holder.bytes();
         self.moved -= usize::from(holder.moved_to.is_some());
         holder.succession = known.map_or(0, |known| known.0).max(entry.succession);
+        let (id, number, manifest) =
+            (entry.producer.id, entry.transaction.number, std::mem::take(&mut entry.manifest));
         holder.merge(entry, now);
         self.bytes += holder.bytes();
         self.moved += usize::from(holder.moved_to.is_some());
-        Some((holder.name.clone(), timeout))
+        let name = holder.name.clone();
+        if holder.shared.as_ref().is_some_and(|shared| shared.transaction.number == number) {
+            self.merge_manifest(id, manifest);
+        }
+        Some((name, timeout))
     }
 }
 
@@ -329,7 +359,7 @@ impl Holder {
         };
     }
 
-    fn entry(&self, id: i64, begun: &[Begun], topics: &[Arc<str>], now: Now) -> Change {
+    fn entry(&self, id: i64, (begun, topics, manifest): Parts<'_>, now: Now) -> Change {
         let (transaction, renewing) =
             self.shared.as_ref().map(|of| (of.transaction, of.renewing)).unwrap_or_default();
         let ms = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
@@ -343,6 +373,7 @@ impl Holder {
             renewing,
             begun: begun.to_vec(),
             topics: topics.to_vec(),
+            manifest,
         }))
     }
 
@@ -354,6 +385,10 @@ impl Holder {
             && own.open_in.zip(other.open_in).is_some_and(|(own, other)| own != other)
         {
             merged.open_in = Some(TWO_CHAINS);
+        }
+        if merged.number != own.number {
+            self.manifest = Manifest::default();
+            self.ended_at = if merged.open_in.is_none() { now } else { self.ended_at };
         }
         if merged != own {
             (shared.transaction, shared.is_hearsay) = (merged, true);

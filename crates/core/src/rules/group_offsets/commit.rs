@@ -4,8 +4,8 @@
 //! After a planned switch a member commits on the cluster that it comes from, until it has joined on the new one. So what it has read counts.
 
 use super::{
-    Call, Next, Request, Then, answered, call, changed, entries, former, generation, is_unavailable, name_of,
-    standbys,
+    Call, Next, Request, Then, answered, call, changed, claim::Check, entries, former, generation,
+    is_unavailable, name_of, standbys,
 };
 use crate::{
     Now,
@@ -57,6 +57,8 @@ struct Committer {
     producer: Option<Identity>,
     /// The copier cannot bring this commit to the standbys: it [is signed](Request::is_signed), or one of them lists stale members.
     bypasses_copier: bool,
+    /// For the member of a transactional commit.
+    check: Option<Check>,
 }
 
 /// A partition of the request.
@@ -93,9 +95,10 @@ pub(super) struct Plan {
 
 impl Commit {
     pub(super) fn begin(request: Request, one_log: Arc<OneLog>, cx: &Context<'_>, now: Now) -> Next {
-        let Request { version, body: request, producer, is_signed, .. } = request;
+        let Request { version, body: mut request, producer, is_signed, .. } = request;
         let key = if producer.is_some() { ApiKey::TXN_OFFSET_COMMIT } else { ApiKey::OFFSET_COMMIT };
-        let mut by = Committer::of(&request, producer, &one_log, cx);
+        let check = producer.and_then(|_| Check::begin(&mut request, &one_log, cx));
+        let mut by = Committer { check, ..Committer::of(&request, producer, &one_log, cx) };
         by.bypasses_copier = is_signed || by.has_stale_members(&one_log, cx);
         let mut parts = Vec::new();
         for (topic, asked) in request.structs("Topics").enumerate() {
@@ -158,7 +161,15 @@ impl Commit {
     pub(super) fn after(pending: Pending, one_log: &Arc<OneLog>, cx: &Context<'_>) -> Self {
         let Pending { group, member, offsets, .. } = pending;
         let home = (one_log.clusters.home, cx.active.cluster.name.clone());
-        let by = Committer { group, member, home, joined: None, producer: None, bypasses_copier: false };
+        let by = Committer {
+            group,
+            member,
+            home,
+            joined: None,
+            producer: None,
+            bypasses_copier: false,
+            check: None,
+        };
         let part = |offset: Offset| Part {
             topic: 0,
             name: offset.topic,
@@ -198,6 +209,9 @@ impl Commit {
     /// Takes the answer of the member's cluster, and writes on the others.
     fn spread(mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
         self.take_home(answers.first().and_then(Option::as_ref));
+        if self.accepted().next().is_some() && self.by.check.as_ref().is_some_and(|check| !check.end(cx)) {
+            self.parts.iter_mut().for_each(|part| part.code = error::UNKNOWN_MEMBER_ID);
+        }
         for (part, (_, asked)) in
             self.parts.iter().zip(commits::partitions(&self.request)).filter(|(part, _)| part.code == 0)
         {
@@ -365,6 +379,7 @@ impl Committer {
             joined,
             producer,
             bypasses_copier: false,
+            check: None,
         }
     }
 
@@ -522,6 +537,9 @@ impl Committer {
             let member = Member { generation, home: self.home.0, read_at_home: 0, began, entered: None };
             Reported { member, is_new: false, written: now, at: None }
         };
+        if let Some(Check::Table(_)) = self.check {
+            return (!at.siding).then(|| new(newest, 0));
+        }
         // In a transaction older clients do not say who commits, although they have joined.
         if self.member.is_none() && self.producer.is_none() {
             // The committed position counts, whatever the member received before.

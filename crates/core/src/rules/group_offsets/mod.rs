@@ -19,6 +19,7 @@
 //! The rules are in [`one_log`](crate::log). Here they meet the messages, and what is remembered of members
 //! ([`Members`](crate::groups::members::Members)).
 
+mod claim;
 mod commit;
 mod delete;
 mod entries;

@@ -31,8 +31,14 @@ impl Commit {
             let Some(plan) = &part.plan else { continue };
             // The last position on a siding says whether it is finished.
             let is_on_siding = plan.commit.home.stamp.is_some_and(|stamp| stamp.at.siding);
-            // With synchronous replication no offset may reach a standby before the records of its transaction.
-            if cx.chain.commits.holders.is_partial() || self.one_log.synchronous.is_some() {
+            // With a journal or synchronous replication no offset may reach a standby before the records of its transaction.
+            let is_journaled = cx.chain.commits.holders.is_journaled(active.producer_ids.term())
+                && self
+                    .one_log
+                    .logs
+                    .get(&part.name, part.index)
+                    .is_some_and(|log| log.is_replicated() && !log.is_scattered());
+            if is_journaled || cx.chain.commits.holders.is_partial() || self.one_log.synchronous.is_some() {
                 if is_on_siding {
                     // The end of the siding makes the group join again. After an abort it then gets the siding again.
                     let at = plan.commit.home.stamp.map(|stamp| stamp.at);
@@ -61,17 +67,17 @@ impl Commit {
 impl OneLog {
     /// The offset and metadata that a standby gets at a failover for what a client has sent in a transaction; `None`: it has no place for that.
     ///
-    /// The lost cluster may lack this commit, so it is an original, and not older than the copy that was `found`.
+    /// It is not older than the copy that was `found`. It is an original (`home`), unless the lost cluster may have a later commit.
     pub fn recovered_commit(
         &self,
         standby: ClusterId,
         ((topic, index), offset, metadata): &(Partition, i64, String),
-        found: Option<Stamp>,
+        (found, home): (Option<Stamp>, bool),
     ) -> Option<(i64, String)> {
         let places = changed(self, topic, *index).filter(|_| *offset >= 0)?.places(standby)?;
         let (generation, began) = found.map_or((0, 0), |found| (found.generation, found.began));
         let (generation, at) = (generation.max(self.generation()), Position::from_client(*offset));
-        let stamp = Some(Stamp { generation, home: true, at, began, moves: None });
+        let stamp = Some(Stamp { generation, home, at, began, moves: None });
         let entry =
             entries::new(self, (topic, *index), &Entry { offset: places.offset(at.number), stamp }, metadata);
         Some((entry.int("CommittedOffset"), entry.str("CommittedMetadata").to_owned()))

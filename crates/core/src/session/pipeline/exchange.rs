@@ -58,6 +58,8 @@ pub(crate) struct Exchange {
     pub(crate) state: State,
     /// How the client's rights change the answer.
     pub(crate) amendment: Option<Amendment>,
+    /// What it adds to the manifest of its transaction, if it succeeds.
+    pub(crate) note: Option<Box<crate::log::journal::Note>>,
     /// Bytes that were counted for it: see [`Pipeline::weigh`](super::Pipeline::weigh).
     pub(crate) weight: usize,
 }

@@ -83,14 +83,32 @@ impl Session {
         }
         match producer.map(|producer| self.next(id, producer, foreign, (key, version), now, out)) {
             Some(Ok(())) => {
-                committer
-                    .into_iter()
-                    .for_each(|of| self.virtual_cluster.home().commits.holders.committing(of));
+                if let Some((producer, term)) = committer.zip(self.serving(Side::Produce)) {
+                    self.virtual_cluster.home().commits.holders.committing(producer, term.producer_ids);
+                }
                 Ok(())
             }
             Some(Err(code)) if code == transactions::later(key) => Err(self.refuse_transaction(id, code)),
             _ => self.end_lost_transaction(id, frame, out),
         }
+    }
+
+    /// Whoever asks for positions, or sets them without a transaction, may take over from the group's [committers](crate::producers::committers).
+    pub(crate) fn end_claims(&self, request: &mut Request<'_, Whole>) -> Verdict {
+        let (committers, Some(exchange)) =
+            (&self.virtual_cluster.home().commits.committers, self.exchange_of(request.id))
+        else {
+            return Ok(());
+        };
+        if !exchange.scan.keys.iter().any(|group| committers.watches(group)) {
+            return Ok(());
+        }
+        let body = exchange.decode(&request.form.frame).unwrap_or_default();
+        // Monitors ask for all topics.
+        for group in rules::commits::groups(&body).filter(|group| !rules::commits::is_all(group)) {
+            request.out.awaits = request.out.awaits.max(committers.fetched(group.str("GroupId")));
+        }
+        Ok(())
     }
 
     /// Answers a request of a transaction that the active cluster does not know.

@@ -54,6 +54,7 @@ const TRANSACTIONS: Collected = Collected::of(&[
 ]);
 const CONSUMER_HEARTBEAT: Collected = Collected::of(&[Key::CONSUMER_GROUP_HEARTBEAT]);
 const COMMIT: Collected = Collected::of(&[Key::OFFSET_COMMIT]);
+const POSITIONS: Collected = COMMIT.and(&[Key::OFFSET_FETCH]);
 const WITH_GENERATION: Collected = Collected::of(&[Key::SYNC_GROUP, Key::HEARTBEAT, Key::OFFSET_COMMIT]);
 const MEMBERS: Collected = WITH_GENERATION.and(&[
     Key::JOIN_GROUP,
@@ -126,6 +127,7 @@ impl Session {
         request.run(PRODUCE, |r| self.check_transactional_batches(r))?;
         request.run_whole(TRANSACTIONS, |r| self.prepare_note(r, cx))?;
         request.run_whole(TRANSACTIONS, |r| self.check_transaction(r))?;
+        request.run_whole(POSITIONS, |r| self.end_claims(r))?;
         request.run(PRODUCE, |r| self.protect_batches(r, cx))?;
         request.run_whole(PROTECTED, |r| self.protect_answer(r, cx))?;
         request.run_whole(VALIDATION, |r| self.delay_validation(r))?;

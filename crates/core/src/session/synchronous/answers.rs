@@ -309,7 +309,7 @@ fn acknowledge(answer: &mut Struct, duplicates: &[(Partition, i64)], cx: &Contex
     }
 }
 
-fn name(topic: &Struct, cx: &Context<'_>) -> Option<Arc<str>> {
+pub(super) fn name(topic: &Struct, cx: &Context<'_>) -> Option<Arc<str>> {
     match Uuid::from_bytes(topic.uuid("TopicId")) {
         id if id.is_nil() => topic.opt_str("Name").or(topic.opt_str("Topic")).map(Into::into),
         id => cx.identified_topic(id).0,

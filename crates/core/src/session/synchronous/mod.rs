@@ -4,6 +4,7 @@
 //! go on without a standby: at its deadline the client gets an error and retries.
 
 mod answers;
+mod manifests;
 mod notes;
 mod replay;
 mod requests;

@@ -22,7 +22,11 @@ impl Session {
     /// Prepares the note of a request to a coordinator. Its answer decides whether that is written.
     pub(crate) fn prepare_note(&mut self, request: &mut Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
         let has_journal = self.synchronous().is_some_and(|synchronous| synchronous.has_journal());
-        let Some(exchange) = self.exchange_of(request.id).filter(|_| has_journal) else { return Ok(()) };
+        let is_listed =
+            self.keeps_manifests() && !matches!(request.key, ApiKey::INIT_PRODUCER_ID | ApiKey::END_TXN);
+        let Some(exchange) = self.exchange_of(request.id).filter(|_| has_journal || is_listed) else {
+            return Ok(());
+        };
         let (scan, body) = (&exchange.scan, exchange.decode(&request.form.frame).unwrap_or_default());
         let name = [body.str("TransactionalId"), body.str("V3AndBelowTransactionalId")].concat();
         let event = match request.key {
@@ -42,7 +46,10 @@ impl Session {
             _ => Event::Offsets([(body.str("GroupId").into(), offsets(&body))].into()),
         };
         let note = note(Some(&name), scan.producer.unwrap_or(Identity { id: -1, epoch: -1 }), event, cx);
-        self.awaiting.entries.entry(request.id).or_default().note = Some(Box::new(note));
+        match self.exchange(request.id).filter(|_| is_listed) {
+            Some(exchange) => exchange.note = Some(Box::new(note)),
+            None => self.awaiting.entries.entry(request.id).or_default().note = Some(Box::new(note)),
+        }
         Ok(())
     }
 }

@@ -72,11 +72,12 @@ pub(super) const ROWS: &[Promise] = &[
     Promise {
         modes: &[Synchronous],
         repeated: &[ResentPlain, ResentWith(&[Event::Instance, Event::LoneInstance]), Uncommitted],
+        errors: &[ConsumerError, ProducerError, Other("open [transactions](transactions.md) go on")],
         ..FAILOVER
     },
     Promise {
         modes: &[Asynchronous],
-        lost: &[UncopiedLost, HalfTransaction],
+        lost: &[UncopiedLost, Other("a [transaction](transactions.md) is whole or absent")],
         repeated: &[Resent, UncopiedAgain, UncopiedCommits],
         reordered: &[UncopiedLate, Retried],
         ..FAILOVER

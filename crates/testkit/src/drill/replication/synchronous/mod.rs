@@ -27,7 +27,7 @@ cargo xtask drill synchronous [options]
                           control   for comparison: clients bypass Pointsman, and one broker is killed and restarted
   --rounds N            of each check, instead of those numbers
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs
-  --journal true|false  copy.synchronous.journal, default false
+  --journal true|false  copy.journal, default true
   --brokers 1|3         in each cluster, default 1
   --fleet               three instances with peer_listen on etcd, behind a load balancer
   --patience SECONDS    how long a step may take, default 120
@@ -83,7 +83,7 @@ impl Options {
         let (mut checks, mut rounds) = (CHECKS.map(|(_, check)| check).to_vec(), None);
         checks.retain(|(check, _)| *check != Check::Control);
         let mut libraries = vec![Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
-        let mut has_journal = false;
+        let mut has_journal = true;
         let deployment = Deployment::parse(args, |name, value| {
             match name {
                 "--checks" => checks = choose(name, value?, &CHECKS)?,
@@ -110,7 +110,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     let mut report = Report::default();
     let quick = |spec: &mut ClusterSpec| spec.jvm_args.extend(QUICK_START.map(str::to_owned));
     report.add(Stage::start(&options.deployment, Release::Current, quick), |stage, figures| {
-        let journal = if options.has_journal { ", copy: { synchronous: { journal: true } }" } else { "" };
+        let journal = if options.has_journal { "" } else { ", copy: { journal: false }" };
         stage.start_pointsman(&format!("{SYNCHRONOUS}{journal}"))?;
         let mut play = Play { stage, active: 0 };
         for &(check, rounds) in &options.checks {

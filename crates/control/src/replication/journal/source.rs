@@ -1,6 +1,6 @@
 //! Reads the active cluster for the journal, up to its high watermarks.
 
-use super::{IDLE, Standby};
+use super::IDLE;
 use crate::{
     kafka::{CallError, Log, admin::records::Results},
     replication::{
@@ -29,7 +29,7 @@ pub(super) const OFFSET_OUT_OF_RANGE: i16 = 1;
 type Wanted = BTreeMap<i32, Vec<(Log, i64)>>;
 
 pub(super) struct Source {
-    standby: Standby,
+    link: Arc<Link>,
     each: BTreeMap<i32, Brokers>,
     /// Where further records wake the writer.
     ends: watch::Sender<Wanted>,
@@ -38,9 +38,9 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) fn new(standby: &Standby) -> Self {
+    pub(super) fn new(link: &Arc<Link>) -> Self {
         let (each, ends, watched) = Default::default();
-        Self { standby: standby.clone(), each, ends, watched, tasks: standby.link.around.tasks.child() }
+        Self { link: link.clone(), each, ends, watched, tasks: link.around.tasks.child() }
     }
 
     /// One Fetch to each leader, all at once. The partitions of a silent one are left out. `is_probe`: their records do not matter.
@@ -50,10 +50,9 @@ impl Source {
             if is_probe { [1; 2] } else { [COPY_PARTITION_BYTES, COPY_FETCH_BYTES / wanted.len().max(4)] };
         let bytes = bytes.map(|bytes| i32::try_from(bytes).unwrap_or(i32::MAX));
         for (node, wanted) in wanted {
-            let mut brokers =
-                self.each.remove(&node).unwrap_or_else(|| Brokers::new(&self.standby.link.source));
+            let mut brokers = self.each.remove(&node).unwrap_or_else(|| Brokers::new(&self.link.source));
             fetches.spawn(timeout(
-                self.standby.timeout() / 2,
+                self.link.timeout() / 2,
                 Box::pin(async move {
                     let (side, mut admin) = brokers.admin(node).await?;
                     let answers = side.ask(admin.fetch(&wanted, bytes, false)).await?;
@@ -87,7 +86,7 @@ impl Source {
     pub(super) fn watch(&mut self, ends: Vec<(Log, i64)>) {
         let ends = self.by_leader(ends);
         for node in ends.keys().filter(|node| self.watched.insert(**node)) {
-            self.tasks.spawn(Box::pin(watch_broker(self.standby.link.clone(), *node, self.ends.subscribe())));
+            self.tasks.spawn(Box::pin(watch_broker(self.link.clone(), *node, self.ends.subscribe())));
         }
         self.ends.send_replace(ends);
     }
@@ -95,7 +94,7 @@ impl Source {
     fn by_leader(&self, all: Vec<(Log, i64)>) -> Wanted {
         let mut wanted = Wanted::new();
         for (log, offset) in all {
-            if let Ok(node) = self.standby.link.source.leader(&log) {
+            if let Ok(node) = self.link.source.leader(&log) {
                 wanted.entry(node).or_default().push((log, offset));
             }
         }

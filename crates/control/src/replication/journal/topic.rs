@@ -26,7 +26,7 @@ use pointsman_wire::record;
 use std::{ops::Range, slice::from_ref, sync::Arc, time::Duration};
 
 /// The two partitions. Every instance reads the index, and only a failover the data.
-pub(super) const INDEX: i32 = 0;
+pub(in crate::replication) const INDEX: i32 = 0;
 pub(super) const DATA: i32 = 1;
 /// Entries between two checkpoints.
 pub(super) const CHECKPOINT_EVERY: i64 = 1_000;
@@ -34,7 +34,7 @@ const FETCHED_BYTES: i32 = 8 << 20;
 const TOPIC_ALREADY_EXISTS: i16 = 36;
 
 /// The connection of one task to one partition.
-pub(super) struct Partition {
+pub(in crate::replication) struct Partition {
     link: Arc<Link>,
     log: Log,
     brokers: Brokers,
@@ -55,13 +55,23 @@ impl Record {
 }
 
 impl Partition {
-    pub(super) fn new(link: &Arc<Link>, index: i32) -> Self {
+    pub(in crate::replication) fn new(link: &Arc<Link>, index: i32) -> Self {
         let log = (link.around.journal_topic.clone(), index);
         Self { link: link.clone(), log, brokers: Brokers::new(&link.target), leader: None }
     }
 
-    /// Creates the topic, unless the standby has it.
-    pub(super) async fn create(&mut self) -> Result<(), Fault> {
+    /// Creates the topic unless the standby has it, and tries the index.
+    pub(super) async fn prepare(&mut self) -> Result<(), Fault> {
+        self.create().await?;
+        let offset = self.append_entry(&Entry::Notes(Vec::new())).await?;
+        self.read(offset, Duration::ZERO).await.map(drop)
+    }
+
+    async fn append_entry(&mut self, entry: &Entry) -> Result<i64, Fault> {
+        self.append(&serde_json::to_vec(entry).map_err(|error| Fault::Lasting(error.to_string()))?).await
+    }
+
+    async fn create(&mut self) -> Result<(), Fault> {
         if !self.is_missing().await? {
             return Ok(());
         }
@@ -100,9 +110,8 @@ impl Partition {
     }
 
     /// Appends to the index, and waits until this instance has read that far.
-    pub(super) async fn enter(&mut self, entry: &Entry) -> Result<i64, Fault> {
-        let value = serde_json::to_vec(entry).map_err(|error| Fault::Lasting(error.to_string()))?;
-        let offset = self.append(&value).await?;
+    pub(in crate::replication) async fn enter(&mut self, entry: &Entry) -> Result<i64, Fault> {
+        let offset = self.append_entry(entry).await?;
         self.link.journal.until(|journal| journal.next > offset).await;
         Ok(offset)
     }

@@ -1,14 +1,15 @@
 //! Follows the index, and appends the notes of this instance.
 
 use super::{
-    IDLE, Standby,
+    IDLE,
     topic::{INDEX, Partition},
 };
-use crate::replication::link::{Fault, RETRY, Vote};
+use crate::replication::link::{Fault, Link, RETRY, RETRY_STOPPED, Vote};
 use pointsman_core::log::{
     journal::{Entry, Journal, Note},
     synchronous::Journaled,
 };
+use std::sync::Arc;
 use tokio::{
     sync::{mpsc, oneshot},
     time::{sleep, timeout},
@@ -19,31 +20,32 @@ const BATCH: usize = 256;
 
 /// Takes notes. Each held answer has at most one on its way.
 #[derive(Clone)]
-pub(super) struct Appender(mpsc::UnboundedSender<Waiting>);
+pub(in crate::replication) struct Appender(mpsc::UnboundedSender<Waiting>);
 
 type Waiting = (Option<Note>, oneshot::Sender<()>);
 
-pub(super) async fn follow(standby: Standby) {
-    let (mut index, mut pause) = (Partition::new(&standby.link, INDEX), RETRY / 5);
+pub(super) async fn follow(link: Arc<Link>) {
+    let (mut index, mut pause) = (Partition::new(&link, INDEX), RETRY / 5);
     loop {
-        let Err(fault) = read(&standby, &mut index).await;
+        let Err(fault) = read(&link, &mut index).await;
         tracing::debug!(?fault, "the journal is read again");
-        sleep(pause).await;
-        pause = IDLE.min(pause * 2);
+        let _ = timeout(pause, link.journal.created.notified()).await;
+        let is_urgent = !link.has_manifests || link.journal.read(|journal| journal.next > 0);
+        pause = (pause * 2).min(if is_urgent { IDLE } else { RETRY_STOPPED });
     }
 }
 
-async fn read(standby: &Standby, index: &mut Partition) -> Result<std::convert::Infallible, Fault> {
-    let shared = &standby.link.journal;
+async fn read(link: &Link, index: &mut Partition) -> Result<std::convert::Infallible, Fault> {
+    let shared = &link.journal;
     let loaded = if index.is_missing().await? { Journal::default() } else { index.load().await? };
     if loaded.next < shared.known.send_replace(loaded.clone()).next {
-        standby.link.note_difference();
-        standby.vote(Vote::Behind("it has lost a part of its journal".into()));
+        link.note_difference();
+        link.vote(Vote::Behind("it has lost a part of its journal".into()));
     }
     loop {
-        let next = shared.read(|journal| publish(standby, journal));
-        let records = timeout(standby.timeout() + IDLE, index.read(next, IDLE)).await;
-        let records = records.map_err(|_| standby.link.target.transient("a broker does not answer"))??;
+        let next = shared.read(|journal| publish(link, journal));
+        let records = timeout(link.timeout() + IDLE, index.read(next, IDLE)).await;
+        let records = records.map_err(|_| link.target.transient("a broker does not answer"))??;
         shared.known.send_if_modified(|journal| {
             records.iter().for_each(|record| record.apply_to(journal));
             !records.is_empty()
@@ -52,14 +54,10 @@ async fn read(standby: &Standby, index: &mut Partition) -> Result<std::convert::
 }
 
 /// Raises the marks, and notes the topics with transactions. Returns the next offset.
-fn publish(Standby { link, marks, first }: &Standby, journal: &Journal) -> i64 {
-    let revision = first.transactional.revision();
+fn publish(link: &Link, journal: &Journal) -> i64 {
     let noted = journal.transactions.values().flat_map(|transaction| &transaction.partitions);
-    noted.chain(journal.tails.keys()).for_each(|(topic, _)| first.transactional.add(topic));
-    if revision != first.transactional.revision() {
-        link.journal.due.notify_one();
-        link.due.notify_one();
-    }
+    noted.chain(journal.tails.keys()).for_each(|(topic, _)| link.note_transactional(topic));
+    let Some((_, marks)) = &link.synchronous else { return journal.next };
     let tails = journal
         .tails
         .iter()
@@ -72,14 +70,14 @@ fn publish(Standby { link, marks, first }: &Standby, journal: &Journal) -> i64 {
 }
 
 impl Appender {
-    pub(super) fn start(standby: &Standby) -> Self {
+    pub(in crate::replication) fn start(link: &Arc<Link>) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
-        standby.link.around.tasks.spawn(Box::pin(append(standby.clone(), queue)));
+        link.around.tasks.spawn(Box::pin(append(link.clone(), queue)));
         Self(sender)
     }
 
     /// Returns when this instance has read the note, and so all that was written before the call. Without a note it only does the latter.
-    pub(super) async fn enter(&self, note: Option<Note>) {
+    pub(in crate::replication) async fn enter(&self, note: Option<Note>) {
         let (reply, entered) = oneshot::channel();
         drop(self.0.send((note, reply)));
         if entered.await.is_err() {
@@ -88,25 +86,25 @@ impl Appender {
     }
 }
 
-async fn append(standby: Standby, mut queue: mpsc::UnboundedReceiver<Waiting>) {
-    let (link, mut waiting) = (&standby.link, Vec::new());
+async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
+    let (link, mut waiting) = (&link, Vec::new());
     let mut index = Partition::new(link, INDEX);
     while queue.recv_many(&mut waiting, BATCH).await > 0 {
-        let overdue = link.now() + standby.timeout();
+        let overdue = link.now() + link.timeout();
         loop {
             waiting.retain(|(_, reply)| !reply.is_closed());
             let entry = Entry::Notes(waiting.iter().filter_map(|(note, _)| note.clone()).collect());
             if waiting.is_empty() {
                 break;
             }
-            let why = match timeout(standby.timeout(), index.enter(&entry)).await {
+            let why = match timeout(link.timeout(), index.enter(&entry)).await {
                 Ok(Ok(_)) => break,
                 Ok(Err(Fault::Transient(why) | Fault::Lasting(why))) => why,
                 Err(_) => "a broker does not answer".into(),
             };
             index = Partition::new(link, INDEX);
             if link.now() >= overdue {
-                standby.vote(Vote::Behind(format!("the journal cannot be written: {why}")));
+                link.vote(Vote::Behind(format!("the journal cannot be written: {why}")));
             }
             sleep(RETRY).await;
         }

@@ -1,8 +1,10 @@
 //! Writes the data and the seals. Each round begins from the index, so an error or another leader only repeats work.
 
+mod manifests;
+
 use super::{
-    super::{markers::await_all_markers, words},
-    IDLE, Standby,
+    super::markers::await_all_markers,
+    IDLE,
     source::{OFFSET_OUT_OF_RANGE, Source},
     topic::{CHECKPOINT_EVERY, DATA, INDEX, Partition},
 };
@@ -10,7 +12,7 @@ use crate::{
     kafka::{CallError, Log},
     replication::{
         brokers::Brokers,
-        link::{Fault, Link, RETRY, RETRY_STOPPED, Vote},
+        link::{Fault, Link},
     },
 };
 use pointsman_core::{
@@ -31,6 +33,8 @@ use tokio::time::{sleep, timeout};
 
 /// Time between two trims.
 const TRIM_EVERY: Duration = Duration::from_secs(1);
+/// The shortest round of an asynchronous journal.
+const LINGER: Duration = Duration::from_millis(5);
 /// The first pause while markers are missing.
 const MARKER_PAUSE: Duration = Duration::from_millis(1);
 
@@ -38,7 +42,6 @@ const MARKER_PAUSE: Duration = Duration::from_millis(1);
 const REFUSALS: u32 = 8;
 
 struct Writer {
-    standby: Standby,
     link: Arc<Link>,
     source: Source,
     coordinators: Brokers,
@@ -56,44 +59,26 @@ struct Writer {
     checkpoint: i64,
     /// The revisions of the topology and of the transactional topics at the last search for new partitions, and when the next is due.
     searched: ([u64; 2], Now),
+    /// With manifests: the partitions that the search has given up, and the number of the commits that it has dealt with.
+    exempt: BTreeSet<Log>,
+    commits: usize,
 }
 
-pub(super) async fn run(standby: Standby) {
-    let (link, mut pause) = (&standby.link, RETRY);
-    loop {
-        if may_write(link)
-            && let Err(fault) = Box::pin(Writer::new(&standby).write()).await
-        {
-            let is_lasting = matches!(fault, Fault::Lasting(_));
-            let why = format!(
-                "the journal in topic {} cannot be written: {}",
-                link.around.journal_topic,
-                words(fault)
-            );
-            tracing::debug!("{why}");
-            let is_first = link.journal.fault.send_replace(Some(why.clone())).is_none();
-            pause =
-                if is_first { RETRY } else { (pause * 2).min(if is_lasting { RETRY_STOPPED } else { IDLE }) };
-            if is_lasting {
-                link.note_difference();
-                standby.vote(Vote::Behind(why));
-            }
-        }
-        sleep(pause).await;
-    }
+pub(super) async fn run(link: &Arc<Link>) -> Result<(), Fault> {
+    Writer::new(link.clone()).write().await
 }
 
-fn may_write(link: &Link) -> bool {
+pub(super) fn may_write(link: &Link) -> bool {
     link.is_up() && link.around.view.borrow().share.has_commits()
 }
 
 impl Writer {
-    fn new(standby: &Standby) -> Self {
-        let link = standby.link.clone();
+    fn new(link: Arc<Link>) -> Self {
         let (parts, sealed, trim, trimmed, settling, checkpoint, searched) = Default::default();
         Self {
-            standby: standby.clone(),
-            source: Source::new(standby),
+            exempt: BTreeSet::new(),
+            commits: 0,
+            source: Source::new(&link),
             coordinators: Brokers::new(&link.source),
             index: Partition::new(&link, INDEX),
             data: Partition::new(&link, DATA),
@@ -111,16 +96,20 @@ impl Writer {
     /// Ends when the standby leaves, because its tails may be wrong or far behind then.
     async fn write(mut self) -> Result<(), Fault> {
         let (link, mut was_awaited) = (self.link.clone(), false);
-        self.index.create().await?;
+
         self.enter(&Entry::Notes(Vec::new())).await?;
-        if !link.is_awaited() {
+        if !link.is_awaited() && !link.has_manifests {
             let mut draft = link.journal.read(Draft::new);
             draft.clear();
             self.seal(draft, false).await?;
         }
         while may_write(&link) && std::mem::replace(&mut was_awaited, link.is_awaited()) <= was_awaited {
-            link.journal.read(|journal| self.check(journal))?;
-            Box::pin(self.round()).await?;
+            if link.has_manifests {
+                tokio::join!(Box::pin(self.round_by_manifests()), sleep(LINGER)).0?;
+            } else {
+                link.journal.read(|journal| self.check(journal))?;
+                Box::pin(self.round()).await?;
+            }
             link.journal.fault.send_replace(None);
             self.source.watch(link.journal.read(|journal| ends(&journal.tails).collect()));
             self.write_checkpoint().await?;
@@ -133,7 +122,7 @@ impl Writer {
         if let Some(why) = journal.tails.iter().find_map(|(log, tail)| self.refusal(log, tail)) {
             return Err(Fault::Lasting(why));
         }
-        let why = match self.standby.present().in_sync.contains(&self.link.target.id) {
+        let why = match self.link.is_in_sync() {
             true if !journal.is_complete => "a part of it is lost".into(),
             true if journal.transactions.len() > JOURNAL_TRANSACTIONS => {
                 format!("it has more than {JOURNAL_TRANSACTIONS} transactions")
@@ -164,11 +153,7 @@ impl Writer {
     async fn round(&mut self) -> Result<(), Fault> {
         let (link, mut pause) = (self.link.clone(), MARKER_PAUSE);
         let asked = link.journal.asked.load(Ordering::Relaxed);
-        let (mut draft, was_whole, sealed) =
-            link.journal.read(|journal| (Draft::new(journal), journal.is_whole, journal.sealed));
-        if std::mem::replace(&mut self.sealed, sealed) != sealed {
-            self.trim = None;
-        }
+        let (mut draft, was_whole) = (self.next_draft(), link.journal.read(|journal| journal.is_whole));
         let mut is_whole = link.is_awaited();
         let mut asks_coordinators = is_whole && (!was_whole || asked > *link.journal.served.borrow());
         draft.remove(|log, tail| is_gone(&link, log, tail));
@@ -198,21 +183,27 @@ impl Writer {
         Ok(())
     }
 
+    fn next_draft(&mut self) -> Draft {
+        let (draft, sealed) = self.link.journal.read(|journal| (Draft::new(journal), journal.sealed));
+        if std::mem::replace(&mut self.sealed, sealed) != sealed {
+            self.trim = None;
+        }
+        draft
+    }
+
     /// For the partitions of topics with transactions.
     async fn begin_tails(&mut self, draft: &mut Draft) {
-        let link = &self.link;
-        let revisions =
-            [link.source.cluster.topology.load().revision, self.standby.first.transactional.revision()];
+        let link = &self.link.clone();
+        let revisions = [link.source.cluster.topology.load().revision, link.around.transactional.revision()];
         if revisions[1] == 0 || (revisions == self.searched.0 && link.now() < self.searched.1) {
             return;
         }
         self.searched = (revisions, link.now() + IDLE);
-        let mut new = self.standby.partitions();
-        new.retain(|log| {
-            link.is_transactional(&log.0)
-                && !draft.tails().contains_key(log)
-                && link.whole_place(log).is_some()
-        });
+        let mut new = link.watched_partitions();
+        new.retain(|log| link.is_transactional(&log.0) && !draft.tails().contains_key(log));
+        self.exempt =
+            new.extract_if(.., |log| link.has_manifests && manifests::is_exempt(link, log)).collect();
+        new.retain(|log| link.whole_place(log).is_some());
         let epochs = BTreeMap::from_iter(new.iter().map(|log| (log.clone(), link.source.leader_epoch(log))));
         let end = |log: &Log| {
             link.source.cluster.ends.end(&log.0, log.1).unwrap_or(0).max(link.log(log).open().real)
@@ -222,9 +213,11 @@ impl Writer {
             let spans = link.log(&log);
             if let (Ok(Fetched { stable, .. }), Some(ids), Some(epoch)) =
                 (answer, link.topic_ids(&log.0), epochs.get(&log))
-                && spans.is_unbroken_from(stable)
+                && let Some(first) =
+                    if link.has_manifests { self.first_offset(&log, stable) } else { Some(stable) }
+                && spans.is_unbroken_from(first)
             {
-                draft.begin(log, (ids, spans.open()), stable, *epoch);
+                draft.begin(log, (ids, spans.open()), first, *epoch);
             }
         }
     }
@@ -269,11 +262,11 @@ impl Writer {
                 log.1, log.0
             ))
         };
-        let (tail, Standby { first, marks, .. }) = (&draft.tails()[log], &self.standby);
+        let tail = &draft.tails()[log];
         let fetched = match answer {
             Some(Ok(fetched)) => fetched,
             Some(Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. })) => {
-                let copied = marks.relied_on(&(log.clone(), tail.ids()[0])).min(tail.stable());
+                let copied = copied(&self.link, log, tail).min(tail.stable());
                 if copied < tail.numbers().end && !tail.offsets.is_empty() {
                     return Err(lost());
                 }
@@ -292,7 +285,9 @@ impl Writer {
                 None => return Ok(None),
             }
         }
-        if !first.recent.note((first.term, log), &span, &fetched, self.link.now()) {
+        if let Some((first, _)) = &self.link.synchronous
+            && !first.recent.note((first.term, log), &span, &fetched, self.link.now())
+        {
             return Err(Fault::Transient("a switch is in progress".into()));
         }
         let batches = draft.read(log, &fetched)?;
@@ -315,6 +310,9 @@ impl Writer {
             )));
         }
         let value = std::mem::take(&mut self.parts).encode();
+        if self.link.has_manifests {
+            self.link.pace(value.len()).await;
+        }
         let offset = self.data.append(&value).await?;
         draft
             .note_data(offset, value.len())
@@ -338,20 +336,23 @@ impl Writer {
     }
 
     fn trim(&mut self, draft: &mut Draft) {
-        let (link, marks) = (&self.link, &self.standby.marks);
+        let link = &self.link;
         if link.now() < self.trimmed.0 {
             return;
         }
         let (next, oldest) =
             link.journal.read(|journal| (journal.next, journal.owed.first().map(|owed| owed.since)));
         let (_, before) = std::mem::replace(&mut self.trimmed, (link.now() + TRIM_EVERY, next));
-        let copied = |log: &Log, tail: &Tail| marks.relied_on(&(log.clone(), tail.ids()[0]));
+        let copied = |log: &Log, tail: &Tail| copied(link, log, tail);
         if self.trim.as_ref().is_none_or(|trim| draft.trim(trim, copied)) {
             self.trim = draft.plan_trim();
         }
         if let Some((_, settled)) = self.settling.take_if(|(errand, _)| errand.is_done(None)) {
             draft.settle(settled);
-        } else if oldest.is_some_and(|since| since < before) && link.is_awaited() {
+        } else if oldest.is_some_and(|since| since < before)
+            && link.is_awaited()
+            && let Some((_, marks)) = &link.synchronous
+        {
             self.settling.get_or_insert_with(|| (marks.ask(Job::Offsets), before));
         }
     }
@@ -378,6 +379,14 @@ impl Writer {
         entered.map_err(|_| {
             self.link.target.transient("Pointsman's user cannot read it, or a broker does not answer")
         })?
+    }
+}
+
+/// The number at which the copy of a tail's partition ends; −1: that is not known.
+fn copied(link: &Link, log: &Log, tail: &Tail) -> i64 {
+    match &link.synchronous {
+        Some((_, marks)) => marks.relied_on(&(log.clone(), tail.ids()[0])),
+        None => manifests::copied(link, log).unwrap_or(-1),
     }
 }
 

@@ -8,10 +8,10 @@ use crate::{
     replication::{
         brokers::Brokers,
         commits::entry,
-        link::{Fault, Side},
+        link::{Fault, Link, Side},
     },
 };
-use pointsman_core::log::Log;
+use pointsman_core::{log::Log, support::error::UNKNOWN_MEMBER_ID};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::task::JoinSet;
 
@@ -151,4 +151,23 @@ async fn call_one(
         }
     }
     Ok(answers)
+}
+
+/// It removes the members that refuse a commit, so the next attempt succeeds.
+pub(super) async fn write_commits(
+    link: &Link,
+    changed: ByGroup<Commits>,
+    target: &mut Coordinators,
+) -> Result<(), Fault> {
+    let _writing = link.begin_write().await;
+    for (group, answer) in target.call(Call::Write, changed).await? {
+        if matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
+            if link.view().shared.contains(&link.target.id) {
+                continue;
+            }
+            target.remove_members(&group).await?;
+        }
+        link.target.part(Some(answer))?;
+    }
+    Ok(())
 }

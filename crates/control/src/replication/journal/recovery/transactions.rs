@@ -2,10 +2,7 @@
 
 use super::{
     super::{
-        super::{
-            completion::write_commits,
-            offsets::{ByGroup, Coordinators, position},
-        },
+        super::offsets::{ByGroup, Coordinators, position, write_commits},
         pending::{self, exists, obstacle, translated},
         topic::DATA,
     },
@@ -23,7 +20,7 @@ use crate::{
     },
 };
 use pointsman_core::log::{
-    Alias, ReplayStage, ReplayedTransaction,
+    Alias, ReplayStage, ReplayedTransaction, Rule,
     journal::{Journal, Phase, Transaction},
 };
 use std::{
@@ -88,7 +85,7 @@ pub(super) fn choose(link: &Link, journal: &Journal, producers: &Producers, abor
     }
     let unknown =
         journal.beginnings().filter(|(producer, ..)| all.values().all(|known| known.producer != *producer));
-    for id in BTreeSet::from_iter(unknown.map(|((id, _), ..)| id)) {
+    for id in BTreeSet::from_iter(unknown.filter(|_| !link.has_manifests).map(|((id, _), ..)| id)) {
         aborted.push((format!("producer {id}").into(), "it has not passed Pointsman".into()));
     }
     all.retain(|name, known| {
@@ -229,14 +226,16 @@ pub(super) async fn write_owed(link: &Link, journal: &Journal) -> Result<(), Fau
     let groups = Vec::from_iter(BTreeSet::from_iter(offsets.flat_map(BTreeMap::keys).cloned()));
     let mut target = Coordinators::new(&link.target);
     let (found, mut owed) = (target.read(&groups, false).await?, ByGroup::<Commits>::new());
-    for (group, mut commits) in journal.owed.iter().flat_map(|owed| translated(link, &owed.offsets, &found)) {
+    for (group, mut commits) in
+        journal.owed.iter().flat_map(|owed| translated(link, &owed.offsets, &found, !link.has_manifests))
+    {
         commits.retain(|log, commit| {
             let number = |commit| position(&link.log(log), &link.target, commit);
             found.get(&group).and_then(|found| number(found.get(log)?)) < number(&*commit)
         });
         owed.entry(group).or_default().append(&mut commits);
     }
-    owed.retain(|_, commits| !commits.is_empty());
+    owed.retain(|_, commits| !commits.is_empty() && Rule::Completion.holds());
     write_commits(link, owed, &mut target).await
 }
 

@@ -1,13 +1,11 @@
 //! A standby that joins has no notes of the transactions that are open. Coordinators say all but their group offsets.
 
-use super::{
-    Standby,
-    topic::{INDEX, Partition},
-};
+use super::Standby;
 use crate::{
     kafka::{Log, admin::transactions::Ongoing},
     replication::{
         brokers::Brokers,
+        journal::topic::{INDEX, Partition},
         link::{Fault, RETRY},
         replay::shows_whole_transactions,
     },
@@ -22,8 +20,8 @@ use std::{
 };
 use tokio::time::{sleep, timeout};
 
-/// Before any client waits. A cluster creates its transaction log at the first question, and no failover should wait for that.
-pub(in super::super) async fn prepare(standby: &Standby, target: &mut Brokers) -> Result<(), Fault> {
+/// Before any client waits. A cluster whose clients use no transactions may be unable to create their log.
+pub(super) async fn prepare(standby: &Standby, target: &mut Brokers) -> Result<(), Fault> {
     let journal = &standby.link.journal;
     let fault = journal.fault.borrow().clone();
     if let Some(why) =
@@ -31,22 +29,19 @@ pub(in super::super) async fn prepare(standby: &Standby, target: &mut Brokers) -
     {
         return Err(Fault::Transient(why));
     }
-    for brokers in [&mut Brokers::new(&standby.link.source), &mut *target] {
-        let (side, admin) = brokers.controller().await?;
-        if !admin.lists_transactions() {
-            return Err(side.transient("copy.synchronous.journal needs Kafka 3.0"));
-        }
-    }
     if let Some(topic) =
         standby.link.stopped_topics().iter().find(|topic| standby.link.is_transactional(topic))
     {
         return Err(Fault::Transient(format!("the copy of topic {topic} has stopped")));
     }
-    target.transaction_coordinator("pointsman").await.map(drop)
+    if standby.link.has_transactions() {
+        target.transaction_coordinator("pointsman").await?;
+    }
+    Ok(())
 }
 
 /// When all instances write notes: returns once the journal describes each open transaction.
-pub(in super::super) async fn join(standby: &Standby) -> Result<(), Fault> {
+pub(super) async fn join(standby: &Standby) -> Result<(), Fault> {
     let (link, mut source) = (&standby.link, Brokers::new(&standby.link.source));
     let (mut index, slow) = (Partition::new(link, INDEX), |_| link.target.transient("the journal is behind"));
     timeout(standby.timeout(), begin(standby, &mut index)).await.map_err(slow)??;

@@ -3,14 +3,12 @@
 //! The end of a transaction is noted after its markers and its offsets. Only then does its producer begin the next one, so the journal never
 //! mixes two.
 
-use super::{
-    super::{markers::await_markers, until},
-    IDLE, Standby,
-    index::Appender,
-};
+use super::{Standby, until};
 use crate::replication::{
     brokers::Brokers,
+    journal::{IDLE, index::Appender},
     link::{Fault, Vote},
+    markers::await_markers,
 };
 use pointsman_core::log::{
     Rule,
@@ -31,7 +29,7 @@ struct Notary {
 /// Each errand has a task, which ends with it.
 pub(super) async fn run(standby: Standby) {
     let (Standby { link, marks, .. }, mut seen) = (&standby, 0);
-    let (appender, source) = (Appender::start(&standby), Brokers::new(&link.source).into());
+    let (appender, source) = (Appender::start(link), Brokers::new(&link.source).into());
     let notary = Arc::new(Notary { standby: standby.clone(), appender, source });
     let mut running = Vec::<(Weak<Errand>, DropGuard)>::new();
     loop {

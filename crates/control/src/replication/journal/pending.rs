@@ -16,17 +16,29 @@ use crate::{
 };
 use pointsman_core::log::{
     ReplayedTransaction,
-    journal::{Entry, GroupOffsets, Phase, Producer, Transaction},
+    journal::{Coverage, Entry, GroupOffsets, Phase, Producer, Transaction},
 };
+use pointsman_core::producers::holders::OpenTransaction;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// During a fence: those of each transaction that the journal knows and that can go on.
 pub(in crate::replication) async fn known(
     link: &Arc<Link>,
+    open: &[OpenTransaction],
 ) -> Result<BTreeMap<Producer, GroupOffsets>, Fault> {
-    if !link.has_journal()
-        || !link.view().synchronous.is_some_and(|present| present.in_sync.contains(&link.target.id))
-    {
+    if link.has_manifests {
+        let whole = open.iter().filter(|open| open.manifest.coverage == Coverage::Whole);
+        let all = whole.map(|open| {
+            (
+                open.alias.producer,
+                Transaction { offsets: open.manifest.offsets.clone(), ..Transaction::default() },
+            )
+        });
+        return Ok(all
+            .filter(|(_, known)| obstacle(link, known).is_none())
+            .map(|(producer, known)| (producer, known.offsets))
+            .collect());
+    } else if !link.has_journal() || !link.is_in_sync() {
         return Ok(BTreeMap::new());
     }
     Partition::new(link, INDEX).enter(&Entry::Notes(Vec::new())).await?;
@@ -54,7 +66,7 @@ pub(in crate::replication) async fn write(
         for group in &groups {
             side.ask(coordinator.add_group(name, producer, group)).await?;
         }
-        for (group, commits) in translated(&link, &offsets, &found) {
+        for (group, commits) in translated(&link, &offsets, &found, true) {
             let (side, mut any) = target.brokers.controller().await?;
             let node = side.ask(any.coordinator(&group)).await?;
             let (side, mut coordinator) = target.brokers.admin(node).await?;
@@ -67,15 +79,15 @@ pub(in crate::replication) async fn write(
 /// Why a transaction cannot go on on the standby.
 pub(super) fn obstacle(link: &Link, known: &Transaction) -> Option<String> {
     let view = link.view();
-    let is_lacking = |(topic, _): &&Log| !link.covers(topic) || !(view.wants)(topic);
+    let is_lacking = |(topic, _): &&Log| !link.watches(topic) || !(view.wants)(topic);
     let offsets = known.offsets.values().flatten();
     let unplaced = offsets
         .clone()
-        .find(|offset| view.published.recovered_commit(link.target.id, offset, None).is_none());
+        .find(|offset| view.published.recovered_commit(link.target.id, offset, (None, true)).is_none());
     let lacking = known.partitions.iter().chain(offsets.map(|offset| &offset.0)).find(is_lacking);
-    lacking
-        .or(unplaced.map(|offset| &offset.0))
-        .map(|(topic, _)| format!("topic {topic} has no synchronous copy"))
+    lacking.or(unplaced.map(|offset| &offset.0)).map(|(topic, _)| {
+        format!("topic {topic} has no {}copy", if link.has_manifests { "" } else { "synchronous " })
+    })
 }
 
 pub(super) fn exists(link: &Link, (topic, index): &Log) -> bool {
@@ -85,12 +97,19 @@ pub(super) fn exists(link: &Link, (topic, index): &Log) -> bool {
 }
 
 /// Groups without an offset are left out.
-pub(super) fn translated(link: &Link, offsets: &GroupOffsets, found: &ByGroup<Commits>) -> ByGroup<Commits> {
+pub(super) fn translated(
+    link: &Link,
+    offsets: &GroupOffsets,
+    found: &ByGroup<Commits>,
+    are_originals: bool,
+) -> ByGroup<Commits> {
     let (published, mut all) = (link.view().published, ByGroup::<Commits>::new());
     for (group, offsets) in offsets {
-        for sent @ (log, ..) in offsets.iter().filter(|(log, ..)| link.covers(&log.0) && exists(link, log)) {
+        for sent @ (log, ..) in offsets.iter().filter(|(log, ..)| link.watches(&log.0) && exists(link, log)) {
             let stamp = found.get(group).and_then(|found| entry(found.get(log)?.clone())?.0.stamp);
-            if let Some((offset, metadata)) = published.recovered_commit(link.target.id, sent, stamp) {
+            if let Some((offset, metadata)) =
+                published.recovered_commit(link.target.id, sent, (stamp, are_originals))
+            {
                 all.entry(group.clone()).or_default().insert(log.clone(), Commit { offset, metadata });
             }
         }

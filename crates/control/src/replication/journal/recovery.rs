@@ -2,13 +2,11 @@
 //!
 //! An attempt relies on nothing that an earlier one has written. It aborts those transactions, and hides those records.
 
+mod manifests;
 mod records;
 mod transactions;
 
-use super::{
-    super::words,
-    topic::{INDEX, Partition},
-};
+use super::topic::{INDEX, Partition};
 use crate::replication::{
     Producers,
     brokers::Brokers,
@@ -23,6 +21,9 @@ use tokio::{sync::oneshot, task::JoinSet, time::sleep};
 
 /// After failures for so long, the chain may return to its former cluster.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// An asynchronous one goes on without the journal.
+const ASYNCHRONOUS_PATIENCE: Duration = Duration::from_secs(3);
 
 /// It ends when this is dropped.
 pub(crate) struct Recovery(Arc<Link>);
@@ -67,13 +68,14 @@ impl Drop for Recovery {
 }
 
 async fn run(link: &Arc<Link>, producers: &Producers) -> Result<Recovered, String> {
-    let (end, mut pause, mut refused) = (link.now() + PATIENCE, RETRY, Vec::new());
+    let patience = if link.has_manifests { ASYNCHRONOUS_PATIENCE } else { PATIENCE };
+    let (end, mut pause, mut refused) = (link.now() + patience, RETRY, Vec::new());
     loop {
         match Box::pin(attempt(link, producers, &mut refused)).await {
             Err(Fault::Transient(why)) if link.now() < end => {
                 tracing::debug!("the journal is replayed again: {why}");
             }
-            outcome => return outcome.map_err(words),
+            outcome => return outcome.map_err(Fault::words),
         }
         (link.target.look_up)(&[]);
         sleep(pause).await;
@@ -103,14 +105,21 @@ async fn attempt(
     producers: &Producers,
     refused: &mut transactions::Aborted,
 ) -> Result<Recovered, Fault> {
-    let journal = Partition::new(link, INDEX).load().await?;
+    let mut index = Partition::new(link, INDEX);
+    if link.has_manifests && index.is_missing().await? {
+        return Err(Fault::Lasting("the standby has none".into()));
+    }
+    let mut journal = index.load().await?;
     if !link.view().up.contains(&link.target.id) {
         return Err(link.target.transient("it has not listed its topics"));
-    } else if !journal.is_complete {
+    } else if !journal.is_complete && !link.has_manifests {
         return Err(Fault::Lasting("a part of it is lost".into()));
     }
     learn_topics(link, &journal).await?;
     let mut aborted = refused.clone();
+    if link.has_manifests {
+        manifests::complete(link, &mut journal, producers, &mut aborted);
+    }
     let wanted = transactions::choose(link, &journal, producers, &mut aborted);
     let mut resumed = Box::pin(transactions::register(link, wanted, &mut aborted)).await?;
     let (mut rests, changes) = Box::pin(records::find(link, &journal)).await?;
@@ -120,16 +129,29 @@ async fn attempt(
             .map_err(|why| aborted.push((known.stored.name.clone(), why)))
             .is_ok()
     });
-    let mut tails = ReplayedTails::new();
-    for ((topic, index), rest) in &mut rests {
+    let (mut tails, mut undecided) = (ReplayedTails::new(), ReplayedTails::new());
+    for (log @ (topic, index), rest) in &mut rests {
         rest.tail
             .unstable
             .abort(|producer| resumed.iter().all(|known| known.stored.source.producer != producer));
-        tails.entry(topic.clone()).or_default().insert(*index, rest.tail.numbers());
+        let numbers = rest.tail.numbers();
+        if let Some(decided) = journal.decided(log).filter(|_| link.has_manifests) {
+            undecided
+                .entry(topic.clone())
+                .or_default()
+                .insert(*index, decided.max(numbers.start)..numbers.end);
+        }
+        tails.entry(topic.clone()).or_default().insert(*index, numbers);
     }
     let transactions = Vec::from_iter(resumed.iter().map(|known| known.stored.clone()));
-    let replay =
-        Replay { term: producers.term, from: link.source.id, to: link.target.id, tails, transactions };
+    let replay = Replay {
+        term: producers.term,
+        from: link.source.id,
+        to: link.target.id,
+        tails,
+        undecided,
+        transactions,
+    };
     if !rests.is_empty() || !resumed.is_empty() {
         let (reply, stored) = oneshot::channel();
         (link.around.ask)(Request::Replay(replay.clone(), changes, reply));

@@ -1,0 +1,96 @@
+//! What the copy waits for. It must not show a part of a commit of which a failover would not find the rest.
+
+use super::IDLE;
+use crate::{kafka::Log, replication::link::Link};
+use pointsman_core::log::{
+    OPEN, Position, Rule,
+    journal::{Journal, Manifest},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::timeout;
+
+/// What the writer of an asynchronous journal has found in its last round.
+#[derive(Default)]
+pub(super) struct Round {
+    /// The number of the commits that it has sealed or withheld.
+    pub(super) commits: usize,
+    /// The partitions with transactions that cannot have a tail now.
+    pub(super) exempt: BTreeSet<Log>,
+    /// The copy goes on without the journal.
+    pub(super) has_failed: bool,
+}
+
+/// Waits briefly until a lane may copy the transactions before these numbers. Returns the limit of each partition for which it may not.
+pub(in crate::replication) async fn await_records(link: &Link, ends: &[(Log, i64)]) -> BTreeMap<Log, i64> {
+    let short = |journal: &Journal, round: &Round| {
+        let limit = |log| if round.exempt.contains(log) { OPEN } else { journal.decided(log).unwrap_or(0) };
+        let due = ends.iter().filter(|_| !round.has_failed && Rule::WholeRecords.holds());
+        BTreeMap::from_iter(
+            due.filter(|(log, end)| limit(log) < *end).map(|(log, _)| (log.clone(), limit(log))),
+        )
+    };
+    wait(link, IDLE, |journal, round| short(journal, round).is_empty()).await;
+    link.journal.read(|journal| short(journal, &link.journal.round.borrow()))
+}
+
+/// The same for the positions of a group, as just read. Returns whether they may be copied.
+pub(in crate::replication) async fn await_offsets(
+    link: &Link,
+    group: &str,
+    position: impl Fn(&Log) -> Option<i64>,
+) -> bool {
+    if !link.has_manifests || !Rule::WholeOffsets.holds() {
+        return true;
+    }
+    let is_source = |manifest: &Manifest| {
+        let mut offsets = manifest.offsets.get(group).into_iter().flatten();
+        offsets.any(|(log, offset, _)| position(log) == Some(Position::from_client(*offset).number))
+    };
+    let (mut sources, count) = link.commits_after(link.journal.round.borrow().commits);
+    sources.retain(|manifest| is_source(manifest));
+    link.journal.read(|journal| {
+        let withheld = journal.withheld.iter().filter(|commit| is_source(&commit.manifest));
+        sources.extend(withheld.map(|commit| Arc::new(commit.manifest.clone())));
+    });
+    let are_whole = |journal: &Journal, round: &Round| {
+        let is_whole = |manifest: &Manifest| {
+            round.commits >= count && journal.withheld.iter().all(|commit| commit.manifest != *manifest)
+        };
+        round.has_failed || sources.iter().all(|manifest| is_whole(manifest))
+    };
+    // A busy group always has a new commit, so this has to outlast two seals on a distant standby.
+    wait(link, 4 * IDLE, are_whole).await
+}
+
+async fn wait(link: &Link, patience: Duration, is_met: impl Fn(&Journal, &Round) -> bool) -> bool {
+    let shared = &link.journal;
+    let is_met = |journal: &Journal| is_met(journal, &shared.round.borrow());
+    if shared.read(is_met) {
+        return true;
+    }
+    shared.due.notify_one();
+    timeout(patience, shared.until(is_met)).await.is_ok()
+}
+
+impl super::Shared {
+    /// Wakes those who wait.
+    pub(super) fn end_round(&self, round: Round) {
+        self.round.send_replace(round);
+        self.known.send_modify(|_| {});
+    }
+
+    /// The groups whose offsets a failover would write, and the entry up to which a copy from now on pays them.
+    pub(in crate::replication) fn owed_groups(&self) -> (BTreeSet<Arc<str>>, i64) {
+        self.read(|journal| {
+            (journal.owed.iter().flat_map(|owed| owed.offsets.keys().cloned()).collect(), journal.next)
+        })
+    }
+
+    pub(in crate::replication) fn note_paid(&self, group: Arc<str>, before: i64) {
+        self.paid.send_modify(|paid| _ = paid.insert(group, before));
+    }
+}

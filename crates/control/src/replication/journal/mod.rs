@@ -1,0 +1,154 @@
+//! The tasks that keep a standby's [`Journal`] (`docs/decisions/0053-journal.md` and `0054-manifests.md`).
+//!
+//! | file | runs on | task |
+//! | --- | --- | --- |
+//! | `keeper.rs` | each instance | starts the others, and finds out whether the standby can have a journal |
+//! | `index.rs` | each instance | follows the index, which raises the marks, and appends notes |
+//! | `writer.rs` | the leader | writes and seals what `source.rs` reads |
+//! | `gate.rs` | the leader | holds the copy of records and offsets back |
+//! | `recovery.rs` | the leader | replays the journal at a failover |
+
+pub(super) mod gate;
+pub(super) mod index;
+mod keeper;
+pub(super) mod pending;
+mod recovery;
+mod source;
+pub(super) mod topic;
+mod writer;
+
+pub(crate) use recovery::{Recovered, Recovery};
+
+use super::link::Link;
+use crate::kafka::Log;
+use pointsman_core::log::journal::{Journal, Manifest};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
+use tokio::sync::{Notify, watch};
+
+/// The longest wait of a Fetch, and of a task without work.
+pub(super) const IDLE: Duration = Duration::from_millis(250);
+
+/// What the tasks of a copier share of it.
+#[derive(Default)]
+pub(super) struct Shared {
+    /// As far as this instance has read it.
+    known: watch::Sender<Journal>,
+    /// Why it cannot be written.
+    pub(super) fault: watch::Sender<Option<String>>,
+    is_possible: watch::Sender<Option<bool>>,
+    round: watch::Sender<gate::Round>,
+    /// The groups whose offsets were copied since the last seal, each with [`Journal::next`] before that.
+    paid: watch::Sender<BTreeMap<Arc<str>, i64>>,
+    /// Wakes the writer.
+    pub(super) due: Notify,
+    /// Wakes the reader of the index.
+    created: Notify,
+    /// How often the writer was asked for a whole seal, and the last such request that it has served.
+    pub(super) asked: AtomicU64,
+    pub(super) served: watch::Sender<u64>,
+}
+
+pub(super) fn start(link: &Arc<Link>) {
+    if link.has_manifests || link.synchronous.is_some() {
+        link.around.tasks.spawn(Box::pin(keeper::run(link.clone())));
+    }
+}
+
+impl Shared {
+    /// Whether the standby can have one; `None`: this instance has not found out.
+    pub(super) fn is_possible(&self) -> Option<bool> {
+        *self.is_possible.borrow()
+    }
+
+    /// Why the copy goes on without one.
+    pub(super) fn error(&self) -> Option<String> {
+        self.fault
+            .borrow()
+            .clone()
+            .filter(|_| self.is_possible() == Some(false) || self.round.borrow().has_failed)
+    }
+
+    pub(super) async fn until(&self, is_met: impl FnMut(&Journal) -> bool) {
+        let mut known = self.known.subscribe();
+        drop(known.wait_for(is_met).await);
+    }
+
+    pub(super) fn read<T>(&self, read: impl FnOnce(&Journal) -> T) -> T {
+        read(&self.known.borrow())
+    }
+}
+
+impl Link {
+    pub(super) fn has_journal(&self) -> bool {
+        self.has_manifests || self.synchronous.as_ref().is_some_and(|(first, _)| first.has_journal())
+    }
+
+    /// Whether the leader copies a topic once it has had a transaction, and a journal takes it in.
+    pub(super) fn watches(&self, topic: &str) -> bool {
+        self.has_manifests || self.covers(topic)
+    }
+
+    /// Whether such a topic has had one.
+    pub(super) fn is_transactional(&self, topic: &str) -> bool {
+        self.watches(topic) && self.around.transactional.has(topic)
+    }
+
+    pub(super) fn note_transactional(&self, topic: &str) {
+        if !self.around.transactional.has(topic) {
+            self.around.transactional.add(topic);
+            self.journal.due.notify_one();
+            self.due.notify_one();
+        }
+    }
+
+    /// Whether the chain may have had any. A former process may have left a journal.
+    pub(super) fn has_transactions(&self) -> bool {
+        let [source, target] = [&self.source, &self.target].map(|side| side.cluster.topology.load());
+        let is_written = match self.journal.read(|journal| journal.next) {
+            0 => !self.has_manifests || target.topics.contains_key(&self.around.journal_topic),
+            _ => self.journal.read(|journal| !journal.tails.is_empty() || !journal.transactions.is_empty()),
+        };
+        is_written
+            || (self.around.transactional.revision() > 0
+                && source.topics.keys().any(|topic| self.is_transactional(topic)))
+            || !self.commits_after(0).0.is_empty()
+    }
+
+    /// The number up to which a failover would have a log, if an open transaction has stopped its copy at this one.
+    pub(super) fn end_with_journal(&self, log: &Log, copied: i64) -> i64 {
+        self.journal.read(|journal| {
+            let tail = journal
+                .tails
+                .get(log)
+                .filter(|tail| tail.stable() == copied && tail.is_of(self.log(log).open()));
+            tail.map_or(copied, |tail| tail.numbers().end)
+        })
+    }
+
+    /// The partitions of the watched topics on the active cluster, in order.
+    pub(super) fn watched_partitions(&self) -> Vec<Log> {
+        let (view, topology) = (self.view(), self.source.cluster.topology.load());
+        let topics = topology
+            .topics
+            .values()
+            .filter(|topic| self.watches(&topic.name) && view.has_settings_copied(&topic.name));
+        let mut all =
+            Vec::from_iter(topics.flat_map(|topic| {
+                (0..).take(topic.partitions.len()).map(|index| (topic.name.clone(), index))
+            }));
+        all.sort();
+        all
+    }
+
+    /// See [`Holders::commits_after`](pointsman_core::producers::holders::Holders::commits_after).
+    fn commits_after(&self, known: usize) -> (Vec<Arc<Manifest>>, usize) {
+        let producers = self.around.producers.as_ref();
+        producers
+            .map(|producers| producers.commits.holders.commits_after(producers.ids, known))
+            .unwrap_or_default()
+    }
+}

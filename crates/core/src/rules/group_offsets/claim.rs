@@ -1,0 +1,64 @@
+//! Who checks the member of a TxnOffsetCommit: its coordinator, or after a move the table of [committers](crate::producers::committers).
+
+use crate::{
+    config::Replication,
+    producers::committers::Claim,
+    rules::{Context, commits},
+    snapshot::OneLog,
+};
+use pointsman_wire::value::Struct;
+
+#[derive(Debug)]
+pub(super) enum Check {
+    Coordinator(Claim),
+    /// The request no longer names the member.
+    Table(Claim),
+}
+
+impl Check {
+    /// `None`: it names no member, or not all fetches are known here.
+    pub(super) fn begin(request: &mut Struct, one_log: &OneLog, cx: &Context<'_>) -> Option<Self> {
+        let (known, ids) = (&cx.chain.commits, cx.active.producer_ids);
+        let member = (request.str("MemberId").into(), request.i32("GenerationId"));
+        let claim = Claim { group: request.str("GroupId").into(), member };
+        if claim.member.0.is_empty()
+            || cx.chain.replication != Replication::Asynchronous
+            || known.holders.is_partial()
+        {
+            return None;
+        }
+        let has_moved = known.committers.accepted_in(&claim).is_some_and(|term| ids.follows(term));
+        if !(has_moved && known.holders.is_journaled(ids.term()) && has_lost_nothing(request, one_log, cx)) {
+            known.committers.asked(&claim);
+            return Some(Self::Coordinator(claim));
+        }
+        request.set("MemberId", "");
+        request.set("GenerationId", -1);
+        request.remove("GroupInstanceId");
+        Some(Self::Table(claim))
+    }
+
+    /// The coordinator has taken the offsets. Returns whether they may be committed.
+    pub(super) fn end(&self, cx: &Context<'_>) -> bool {
+        let (Self::Coordinator(claim) | Self::Table(claim), committers) =
+            (self, &cx.chain.commits.committers);
+        if matches!(self, Self::Table(_)) {
+            return committers.accepted_in(claim).is_some();
+        }
+        committers.accepted(claim, cx.active.producer_ids.term());
+        true
+    }
+}
+
+/// Otherwise these offsets could pass over records whose output is gone.
+fn has_lost_nothing(request: &Struct, one_log: &OneLog, cx: &Context<'_>) -> bool {
+    let is_seamless = |(topic, entry): (&str, &Struct)| {
+        one_log.logs.get(topic, entry.i32("PartitionIndex")).is_some_and(|log| {
+            let before = log.spans().iter().rev().nth(1).map_or(0, |span| span.number(span.end));
+            log.is_replicated() && !log.is_scattered() && before == log.open().first
+        })
+    };
+    let copy = &cx.chain.copy;
+    (one_log.is_whole() || (copy.synchronous.topics.is_empty() && copy.exclude.is_empty()))
+        && commits::partitions(request).all(is_seamless)
+}
