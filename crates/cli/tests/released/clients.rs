@@ -168,6 +168,11 @@ impl Resumed {
         self.write();
         self.await_copy(text(&main["active"]), text(standby));
         if main["replication"] == "synchronous" {
+            // The standby joins again to get its journal.
+            self.until_status(
+                "/virtual_clusters/0/one_log/synchronous/not_covered",
+                &json!(pointsman_core::observe::replication::not_covered(true)),
+            );
             self.until_status("/virtual_clusters/0/one_log/synchronous/protected", &json!(true));
         }
         self.proxy.until_polled(&[0, 1]);

@@ -1,6 +1,6 @@
 //! A cluster returns with the transactions that a failover has left open. They would time out only after the test.
 
-use super::{returns::both_kinds, world::*};
+use super::world::*;
 use pointsman_sandbox::{Action, Injected};
 use pointsman_testkit::{
     etcd::etcd_or_skip,
@@ -10,6 +10,13 @@ use pointsman_testkit::{
 use pointsman_wire::{ApiKey, Struct};
 use serde_json::Value;
 use std::sync::Arc;
+
+/// With a journal most transactions would go on.
+fn world() -> World {
+    let world = World::new(2).without_journal().start();
+    world.write_copied(ORDERS, "a");
+    world
+}
 
 fn interrupted(world: &World) -> Value {
     world.status()["virtual_clusters"][0]["switches"][0]["interrupted"].clone()
@@ -24,7 +31,10 @@ fn switches_back_without_it(world: &World) {
 
 #[test]
 fn the_history_names_an_open_transaction_and_its_cluster_rejoins_before_the_time_out() {
-    for world in both_kinds("a") {
+    for world in [World::new(2), World::new(2).synchronous("timeout: 20s")] {
+        let world = world.without_journal().start();
+        world.write_copied(ORDERS, "a");
+        world.until_ready(SECONDARY);
         world.client.begin(ORDERS, "open");
         world.fail_over();
 
@@ -37,7 +47,7 @@ fn the_history_names_an_open_transaction_and_its_cluster_rejoins_before_the_time
 
 #[test]
 fn the_next_process_aborts_it_and_delivers_the_records_behind_it() {
-    let mut world = World::copied(2, "a");
+    let mut world = world();
     world.client.begin(ORDERS, "open");
     world.client.write(ORDERS, "late");
     world.fail_over();
@@ -50,7 +60,7 @@ fn the_next_process_aborts_it_and_delivers_the_records_behind_it() {
 
 #[test]
 fn a_direct_producer_that_has_taken_the_transactional_id_over_still_commits() {
-    let mut world = World::copied(2, "a");
+    let mut world = world();
     world.client.begin(ORDERS, "open");
     world.fail_over();
     world.client.write(ORDERS, "b");
@@ -67,7 +77,7 @@ fn a_direct_producer_that_has_taken_the_transactional_id_over_still_commits() {
 
 #[test]
 fn a_missing_right_is_named_and_the_abort_follows_when_it_is_granted() {
-    let world = World::copied(2, "a");
+    let world = world();
     world.client.begin(ORDERS, "open");
     world.fail_over();
     let denied = Struct::new().with("TransactionStates", vec![Struct::new().with("ErrorCode", 53)]);
@@ -85,7 +95,7 @@ fn a_missing_right_is_named_and_the_abort_follows_when_it_is_granted() {
 #[ignore = "needs etcd"]
 fn the_next_leader_aborts_it() {
     let Some(etcd) = etcd_or_skip("the_next_leader_aborts_it") else { return };
-    let mut world = World::new(2);
+    let mut world = World::new(2).without_journal();
     world.add_peers(&etcd);
     world.write_copied(ORDERS, "a");
     world.until_ready(SECONDARY);
@@ -105,8 +115,9 @@ fn apache_kafka_aborts_the_transactions_of_both_protocols() {
     let Some((kafka, etcd)) = kafka_or_skip(test).zip(etcd_or_skip(test)) else { return };
     let mut clusters = ["primary", "secondary"]
         .map(|name| Cluster::start(&kafka, ClusterSpec::new(name, 3)).expect("a cluster"));
-    let mut world =
-        World::on(&clusters.each_ref().map(|cluster| cluster.address(0))).synchronous("timeout: 20s");
+    let mut world = World::on(&clusters.each_ref().map(|cluster| cluster.address(0)))
+        .synchronous("timeout: 20s")
+        .without_journal();
     let (primary, brokers) = (&mut clusters[PRIMARY], [0, 1, 2]);
     primary.create_topic(ORDERS.0, 1, 3, &[]).expect("a topic");
     world.add_peers(&etcd);

@@ -35,6 +35,7 @@ impl World {
 
     /// Orders a switch, and returns when the replay has written a batch whose answer does not come.
     fn stall_replay(&self) {
+        self.until_journaled(3);
         let action = Action::Delay(Duration::from_secs(3_600));
         self.clusters[SECONDARY].inject(Injected { api: PRODUCE.0, broker: None, times: 1, action });
         let mut command =
@@ -206,8 +207,8 @@ fn a_refused_replay_cancels_the_switch_and_the_transaction_commits() {
 }
 
 #[test]
-fn one_with_group_offsets_or_beside_a_direct_one_cancels_the_switch() {
-    let mut world = World::new(2).impatient();
+fn one_with_unknown_offsets_or_beside_a_direct_one_cancels_the_switch() {
+    let mut world = World::new(2).without_journal().impatient();
     world.main = world.main.replace("20s", "1s");
     let world = world.start();
     world.write_copied(ORDERS, "a");
@@ -250,7 +251,7 @@ fn a_loss_of_the_source_amid_the_replay_shows_no_part_of_it() {
 
     world.client.write(ORDERS, "c");
     assert!(producer.refusal(&world.client).is_some());
-    assert_eq!(world.client.read(ORDERS), "a c");
+    assert_eq!(world.client.read(ORDERS), "a b c");
 }
 
 #[test]

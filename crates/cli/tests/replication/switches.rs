@@ -72,8 +72,9 @@ fn a_failover_works_in_every_state_of_a_copy() {
 }
 
 #[test]
-fn a_failover_leaves_no_transaction_open() {
-    let world = World::copied(2, "a");
+fn a_failover_without_a_journal_leaves_no_transaction_open() {
+    let world = World::new(2).without_journal().start();
+    world.write_copied(ORDERS, "a");
     world.client.begin(ORDERS, "open");
     world.until_reported(SECONDARY, ORDERS, &json!({ "lag_records": 1 }));
 

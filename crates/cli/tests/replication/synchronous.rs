@@ -254,8 +254,9 @@ fn without_a_standby_only_the_listed_topics_are_refused() {
 }
 
 #[test]
-fn an_open_transaction_delays_other_writers_only_until_the_standby_has_left() {
-    let world = protected("timeout: 1s");
+fn without_a_journal_an_open_transaction_delays_other_writers_until_the_standby_has_left() {
+    let world = configured(2, "timeout: 1s").without_journal().start();
+    until_protected(&world, true);
     let open = world.client.begin(ORDERS, "t");
 
     world.client.write(ORDERS, "a");

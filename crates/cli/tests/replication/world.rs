@@ -95,6 +95,14 @@ impl World {
         world
     }
 
+    pub(super) fn without_journal(mut self) -> Self {
+        if !self.main.contains("copy: {") {
+            self.main += ", copy: { }";
+        }
+        self.main = self.main.replace("copy: {", "copy: { journal: false,");
+        self
+    }
+
     pub(super) fn start(mut self) -> Self {
         self.add_instance("{ file: state.json }");
         self

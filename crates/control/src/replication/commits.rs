@@ -62,6 +62,8 @@ struct Pass {
     /// The last group that was retried, so that all get their turn.
     retried: Box<str>,
     share_at: Now,
+    /// The end of the journal at the last round.
+    owed_before: i64,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -103,6 +105,8 @@ impl Follower {
                 CommitNews { standby: link.target.id, term, settled: Vec::new(), corrected: Vec::new() };
             let (owed, before) =
                 if link.has_manifests { link.journal.owed_groups() } else { Default::default() };
+            // The marker of the offsets can follow those of the records, so the first round does not count.
+            let before = std::mem::replace(&mut self.pass.owed_before, before);
             let mut due = self.due(&view, is_awaited).await;
             due.extend(owed.iter().map(|group| Box::from(&**group)));
             for group in due {

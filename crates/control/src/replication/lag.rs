@@ -226,6 +226,9 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
     let (now, mut before, mut topics, mut is_ready) =
         (link.now(), std::mem::take(marks), Vec::new(), link.is_up());
     let (source, logs, plain) = (&link.source.cluster.ends, link.view().logs, log::Log::new(link.source.id));
+    // The journal is locked before the partitions.
+    let (unstable, journal_bytes, journal_error) =
+        (link.unstable_in_journal(), link.journal.read(|journal| journal.bytes), link.journal.error());
     let (starts, ends, mut partitions) = (source.starts(), source.all(), link.partitions());
     let mut all = partitions.iter_mut().peekable();
     while let Some(&((name, _), _)) = all.peek() {
@@ -238,8 +241,8 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
-            let journaled =
-                (link.end_with_journal(key, standing.copied) - standing.copied).min(standing.missing);
+            let journaled = unstable.get(key).filter(|numbers| numbers.start == standing.copied);
+            let journaled = journaled.map_or(0, |numbers| standing.missing.min(numbers.end - numbers.start));
             (standing.copied, standing.missing) = (standing.copied + journaled, standing.missing - journaled);
             let first = link.target.cluster.ends.start(name, index).unwrap_or(0);
             if first != partition.seen_start.0 {
@@ -266,7 +269,7 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
         topics.push(topic);
     }
     let commits_age_seconds = link.commits_copied.borrow().map(|at| now.saturating_sub(at).as_secs());
-    let (journal_bytes, journal_error) = (link.journal.read(|journal| journal.bytes), link.journal.error());
+
     CopyProgress { is_ready, commits_age_seconds, journal_bytes, journal_error, topics: topics.into() }
 }
 

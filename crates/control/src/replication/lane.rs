@@ -194,16 +194,20 @@ impl Lane {
 
     async fn copy(&mut self) -> Result<(), Fault> {
         let mut fetched = self.fetch().await?;
-        let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
-        if !self.is_awaited() {
-            self.link.pace(bytes).await;
-        }
         self.note_transactions(&fetched);
         self.check();
         if self.kind.is_transactional
             && (self.link.has_manifests || (self.link.has_journal() && self.is_awaited()))
         {
             self.await_journal(&mut fetched).await;
+        }
+        let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
+        if !self.is_awaited() {
+            // One instance copies all topics with transactions, so they have the rate of all.
+            let shares =
+                if self.kind.is_transactional { self.link.around.view.borrow().share.instances() } else { 1 };
+            self.link.pace(bytes / usize::try_from(shares).unwrap_or(1)).await;
+            self.check();
         }
         self.note_batches(&fetched)?;
         let mut waiting = self.pack(fetched, bytes).await?;

@@ -164,7 +164,8 @@ impl Copier {
 
     /// Whether a failover may find something in that journal.
     pub(crate) fn has_transactions(&self) -> bool {
-        self.0.has_transactions()
+        // Only its writer knows all of it.
+        self.0.has_transactions() || (self.0.is_awaited() && self.can_have_journal() != Some(true))
     }
 
     /// Returns whether all were answered.

@@ -21,7 +21,7 @@ pub(super) async fn run(link: Arc<Link>) {
     link.progress.send_replace(CopyProgress::default());
     if let Some((synchronous, marks)) = &link.synchronous {
         marks.forget(|_| true);
-        // Nothing times the waiting answers any more, and the staged transactions are gone.
+        // Nothing times the waiting answers any more.
         let vote = Vote::Behind("its copier has panicked".into());
         (link.around.ask)(Request::Vote(synchronous.term, link.target.id, vote));
     }

@@ -46,6 +46,7 @@ enum Change {
     Watched(Arc<str>),
     Asked(Claim),
     Accepted(Claim, i64),
+    Refused(Claim),
     Fetched(Arc<str>),
     Cleared,
 }
@@ -78,6 +79,15 @@ impl Committers {
         }
     }
 
+    pub(crate) fn refused(&self, claim: &Claim) {
+        self.table().change(Change::Refused(claim.clone()));
+    }
+
+    /// Fetches may pass unseen.
+    pub fn doubt(&self) {
+        self.table().groups.values_mut().for_each(BTreeMap::clear);
+    }
+
     /// Whether a group has had such members.
     pub(crate) fn watches(&self, group: &str) -> bool {
         self.table().groups.contains_key(group)
@@ -107,10 +117,14 @@ impl Table {
                 self.bytes += ENTRY_BYTES + group.len() + member.0.len();
                 self.groups.entry(group).or_default().entry(member).or_default();
             }
-            Change::Accepted(claim, term) => {
-                self.entry(&claim).into_iter().for_each(|known| *known = Some(term))
+            Change::Accepted(Claim { group, member }, term) => {
+                // Another instance may have got its question before a clearing, and this one after.
+                self.groups.entry(group).or_default().entry(member).and_modify(|known| *known = Some(term));
             }
             Change::Fetched(group) => self.groups.get_mut(&group).into_iter().for_each(BTreeMap::clear),
+            Change::Refused(Claim { group, member }) => {
+                _ = self.groups.entry(group).or_default().remove(&member)
+            }
             Change::Cleared => (self.groups, self.bytes) = Default::default(),
         }
     }
@@ -131,7 +145,7 @@ impl Replica for Committers {
     }
 
     fn forget(&self, _: Scope) {
-        self.table().groups.values_mut().for_each(BTreeMap::clear);
+        self.doubt();
     }
 }
 

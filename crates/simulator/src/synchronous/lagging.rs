@@ -85,7 +85,7 @@ impl Day {
         }
         let wrong = counts.iter().filter_map(|(value, counts)| match counts {
             _ if told.uncommitted.contains(*value) => Some(format!("{value} was not committed")),
-            [2.., _] | [_, 2..] => Some(format!("{value} is a duplicate")),
+            [(2..), _] | [_, (2..)] => Some(format!("{value} is a duplicate")),
             [0, _] | [_, 0] if !value.starts_with("Neighbour") => {
                 Some(format!("{value} is half a transaction"))
             }

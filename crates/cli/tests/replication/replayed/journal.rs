@@ -140,6 +140,18 @@ fn a_commit_whose_answer_was_lost_succeeds_once() {
 }
 
 #[test]
+fn the_records_behind_one_outlast_the_removal_of_its_lost_cluster() {
+    let mut world = World::new(3).journaled();
+    world.main = world.main.replace(r#", "tertiary""#, "");
+    let mut world = world.start();
+    world.open_transaction(1);
+
+    world.reconfigure(r#""primary", "secondary""#, "secondary, tertiary");
+
+    assert_eq!(world.client.numbered(ORDERS), "0:a 2:b");
+}
+
+#[test]
 fn a_zombie_stays_fenced() {
     let mut world = world();
     let zombie = world.open_transaction(1);
@@ -271,4 +283,76 @@ fn apache_kafka_continues_transactions_of_a_destroyed_cluster() {
     world.finish_overlap(open);
     committers.iter_mut().for_each(|producer| producer.commit(&world.client));
     assert_eq!(world.client.read(INPUT), "x y z once once");
+}
+
+impl World {
+    /// Opens a transaction of so many records with 500 kB each.
+    fn open_large(&self, records: i64) -> Producer {
+        let (mut producer, word) = (self.open_transaction(2), "x".repeat(500_000));
+        (0..records).for_each(|_| _ = producer.send(&self.client, ORDERS, &word));
+        producer
+    }
+
+    fn commit_large(&self, mut producer: Producer, records: i64) {
+        assert_eq!(producer.send(&self.client, ORDERS, "last"), records + 3);
+        producer.commit(&self.client);
+        let (mut next, mut found) = (0, 0);
+        while next < records + 4 {
+            let fetched = until(|| {
+                self.client.fetch(ORDERS, next).and_then(|fetched| {
+                    if fetched.records.is_empty() { Err("no records".into()) } else { Ok(fetched) }
+                })
+            });
+            for batch in fetched.batches().expect("batches") {
+                (next, found) =
+                    (batch.end(), found + i64::from(batch.is_committed && batch.bytes.len() > 500_000));
+            }
+        }
+        assert_eq!(found, records);
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn a_transaction_of_a_gigabyte_takes_little_memory() {
+    let world = world();
+    let producer = world.open_large(2_000);
+
+    world.fail_over();
+
+    world.commit_large(producer, 2_000);
+    let status = std::fs::read_to_string(format!("/proc/{}/status", world.instances[0].process.id()))
+        .expect("a process");
+    let peak = status
+        .split_whitespace()
+        .skip_while(|word| *word != "VmHWM:")
+        .nth(1)
+        .and_then(|kb| kb.parse::<u64>().ok());
+    println!("peak: {peak:?} kB");
+    assert!(peak.is_some_and(|kb| kb < 400_000));
+}
+
+#[test]
+#[ignore = "needs Apache Kafka"]
+fn apache_kafka_continues_one_whose_replay_has_lost_its_leader() {
+    let test = "apache_kafka_continues_one_whose_replay_has_lost_its_leader";
+    let Some((kafka, etcd)) = kafka_or_skip(test).zip(etcd_or_skip(test)) else { return };
+    let [primary, secondary] = ["primary", "secondary"]
+        .map(|name| Cluster::start(&kafka, ClusterSpec::new(name, 3)).expect("a cluster"));
+    let mut world = World::on(&[primary.address(0), secondary.address(0)]).journaled();
+    primary.create_topic(ORDERS.0, 1, 3, &[]).expect("a topic");
+    world.add_peers(&etcd);
+    world.until_in_step();
+    let producer = world.open_large(200);
+    let brokers = [0, 1, 2].map(|broker| Client::new(secondary.address(broker)));
+    drop(primary);
+    until_eq(
+        || brokers.iter().any(|broker| broker.fetch(ORDERS, 0).is_ok_and(|fetched| fetched.end > 3)),
+        &true,
+    );
+
+    world.instances[0].process.kill();
+
+    world.commit_large(producer, 200);
+    assert!(world.instances[1].log().contains("the journal is replayed, and 1 open"));
 }

@@ -12,7 +12,7 @@ use std::sync::{
 
 impl World {
     /// Waits until the standby's journal has sealed `ORDERS` up to this offset.
-    fn until_journaled(&self, end: i64) {
+    pub(super) fn until_journaled(&self, end: i64) {
         until_eq(|| self.has(SECONDARY, (JOURNAL, 0)), &true);
         let sealed = format!("\"end\":{end}}},\"epoch\"");
         until_eq(|| self.direct[SECONDARY].read((JOURNAL, 0)).contains(&sealed), &true);
@@ -116,7 +116,9 @@ fn a_member_finishes_its_transaction_after_a_move_unless_another_may_have_begun(
         let sent = || producer.send_as(&world.client, &member, 3);
 
         if is_fetched || !(is_planned || is_synchronous) {
-            until_eq(|| sent().is_err_and(|why| why.contains("25")), &true);
+            let code = || sent().map_or_else(|answer| answer, |_| "accepted".into());
+            until(|| Some(code()).filter(|code| code.contains("25") || code == "accepted").ok_or_else(code));
+            assert!(sent().is_err());
         } else {
             until(sent);
             producer.commit(&world.client);
@@ -178,7 +180,6 @@ fn apache_kafka_leaves_no_half_transaction_and_keeps_the_records_behind_an_open_
     let mut open = world.open_transaction(2);
     let plain = Vec::from_iter((0..299).map(|number| number.to_string()));
     plain.iter().for_each(|word| _ = world.client.write(ORDERS, word));
-    world.until_journaled(302);
     let names = ["first", "second", "third"];
     let mut producers =
         [0, 1, 2].map(|at| Producer::new(&world.client, names[at], if at == 1 { 2 } else { 1 }));

@@ -18,6 +18,8 @@ use tokio::sync::oneshot;
 #[derive(Default)]
 pub(crate) struct SyncSet {
     pub(crate) members: Membership,
+    /// An instance or a standby was last found unable to keep a journal.
+    pub(crate) lacks_journal: bool,
     /// Copiers that wait until all instances have a generation.
     pub(crate) confirming: Vec<(u64, oneshot::Sender<u64>)>,
     /// Standbys that have to leave, with the reason. One that was reported for another term does not.

@@ -1,7 +1,7 @@
 //! Between the fence of a failover and its logs, a standby with a journal replays that.
 
 use super::super::{chain::Chain, events::Event, reconciler::Reconciler};
-use crate::replication::{Copier, Recovered, Recovery};
+use crate::replication::{Copier, Recovered, Recovery, Side};
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     log::ReplayStage,
@@ -16,11 +16,19 @@ impl Chain {
     fn needs_recovery(&self) -> bool {
         let Some((logs, active)) = self.one_log.as_ref().zip(self.machine.active()) else { return false };
         let has_manifests = logs.copiers.views.as_ref().is_some_and(|views| views.borrow().has_manifests);
-        (has_manifests || (self.has_synchronous_journal() && self.in_sync_since(active).is_some()))
+        // The configuration may have changed since, for example by the removal of the lost cluster.
+        let (members, scope) = (&logs.sync.members, Some(logs.sync.members.scope()));
+        let was_in_sync = logs.id(active).and_then(|id| members.since(id, scope)).is_some();
+        (has_manifests || (self.wants_journal() && was_in_sync && scope != self.configured_scope()))
             && !logs.is_on(active)
             && logs.moving.is_none_or(|moving| moving.kind() != Kind::Switch)
             && logs.copiers.unrecovered != Some(self.machine.since())
             && self.accepted_replay().is_none()
+    }
+
+    /// Whether a failover has to wait until its recovery succeeds.
+    fn requires_recovery(&self) -> bool {
+        self.machine.active().is_some_and(|active| self.in_sync_since(active).is_some())
     }
 
     /// The history says which transactions go on. The copier aborts their other halves by that list.
@@ -59,7 +67,7 @@ impl Reconciler {
         if logs.copiers.recovery.is_some() {
             return true;
         }
-        let is_required = chain.synchronous_scope().is_some();
+        let is_required = chain.requires_recovery();
         // A failover without transactions loses no time.
         let is_used = logs.copiers.to(active).is_none_or(Copier::has_transactions)
             || (is_required && chain.open_transactions(&self.chains, self.around.clock.now()) > 0);
@@ -70,8 +78,9 @@ impl Reconciler {
         let (chain, now) = (&self.chains[at], self.around.clock.now());
         let logs = chain.one_log.as_ref().filter(|logs| logs.copiers.recovery.is_none())?;
         let (active, since) = (chain.machine.active()?, chain.machine.since());
-        let source = self.sides(at).find(|side| logs.is_home(&side.cluster.name))?;
         let target = self.sides(at).find(|side| side.cluster.name == *active)?;
+        // Only its id is used, and the chain may no longer have it.
+        let source = Side { id: logs.copiers.views.as_ref()?.borrow().clusters.home, ..target.clone() };
         let (around, producers) =
             (self.around_copier(at)?, self.producers(at, chain.machine.term().saturating_sub(1))?);
         let stopped = logs.copiers.to(active).map(Copier::stop);
@@ -96,7 +105,7 @@ impl Reconciler {
         outcome: Result<Recovered, String>,
     ) {
         self.check_recovery(at);
-        let is_required = self.chains[at].synchronous_scope().is_some();
+        let is_required = self.chains[at].requires_recovery();
         let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
         if logs.copiers.recovery.take_if(|(own, _)| *own == since).is_none() {
             return;

@@ -31,10 +31,11 @@ impl Reconciler {
         }
         let view = self.view_for_copiers(at);
         let (holders, number) = self.chains[at].holders(&self.chains);
-        holders.set_journaled(
-            number,
-            self.agree_on_journal(&self.chains[at]).then(|| self.chains[at].configured_scope().is_none()),
-        );
+        let has_manifests =
+            self.agree_on_journal(&self.chains[at]).then(|| self.chains[at].configured_scope().is_none());
+        if holders.set_journaled(number, has_manifests) {
+            self.producers(at, 0).inspect(|producers| producers.commits.committers.doubt());
+        }
         let Some(logs) = &mut self.chains[at].one_log else { return };
         if let Some((before, after)) = logs.copiers.views.as_ref().zip(view.as_ref()) {
             logs.forget_deleted(&self.clusters, [&before.borrow().topics, &after.topics]);

@@ -35,17 +35,13 @@ impl Chain {
         self.wants_copies() && self.copy.has_journal()
     }
 
-    /// Standbys get one, unless answers wait for some without it.
+    /// The stored scope says that while answers wait for a standby.
     pub(in super::super) fn has_synchronous_journal(&self) -> bool {
-        let members = self
-            .one_log
-            .as_ref()
-            .map(|logs| &logs.sync.members)
-            .filter(|members| members.awaited().next().is_some());
-        self.wants_journal()
-            && self
-                .configured_scope()
-                .is_some_and(|scope| members.is_none_or(|members| members.scope() != scope))
+        let both = self.one_log.as_ref().zip(self.configured_scope()).filter(|_| self.wants_journal());
+        both.is_some_and(|(logs, scope)| match logs.sync.members.awaited().next() {
+            Some(_) => logs.sync.members.scope() != scope,
+            None => !logs.sync.lacks_journal,
+        })
     }
 
     pub(in super::super) fn synchronous(&self) -> Option<Arc<Synchronous>> {
@@ -179,12 +175,9 @@ impl Reconciler {
         let (follows, chain) = (self.follows(), &self.chains[at]);
         let agree =
             self.agree_on_scope(chain) && self.others().all(|(_, report)| report.synchronous.is_some());
-        let scope = if self.can_have_journal(chain) == Some(false) {
-            chain.configured_scope()
-        } else {
-            chain.synchronous_scope()
-        };
-        let scope = scope.filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
+        let scope = chain
+            .synchronous_scope()
+            .filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
         let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
         let (journal, name, sync) = (logs.journal().filter(|_| follows), logs.name(standby), &mut logs.sync);
         let (input, reply) = match (vote, scope) {
@@ -228,7 +221,9 @@ impl Reconciler {
         if let Some(logs) = &self.chains[at].one_log {
             self.others().for_each(|(_, report)| logs.sync.transactional.learn(&report.transactional));
         }
+        let can = self.chains[at].configured_scope().and_then(|_| self.can_have_journal(&self.chains[at]));
         let Some(logs) = &mut self.chains[at].one_log else { return };
+        let has_changed = can.is_some_and(|can| std::mem::replace(&mut logs.sync.lacks_journal, !can) == can);
         let has_left = logs.sync.members.note_stored(self.stored);
         let mut confirming = take(&mut logs.sync.confirming);
         for (generation, reply) in confirming.extract_if(.., |(generation, _)| self.is_confirmed(*generation))
@@ -236,7 +231,7 @@ impl Reconciler {
             let _ = reply.send(generation);
         }
         self.chains[at].one_log.iter_mut().for_each(|logs| logs.sync.confirming.append(&mut confirming));
-        if has_left {
+        if has_left || has_changed {
             self.publish_next();
         }
         if !self.follows() && self.chains[at].may_change_set() {
@@ -307,12 +302,19 @@ impl Reconciler {
 
     /// For all instances and standbys; `None`: that is not known yet.
     fn can_have_journal(&self, chain: &Chain) -> Option<bool> {
-        let all =
-            Vec::from_iter(chain.one_log.as_ref()?.copiers.running.iter().map(Copier::can_have_journal));
-        if !self.agree_on_journal(chain) || all.contains(&Some(false)) {
-            Some(false)
-        } else {
-            all.into_iter().min()?
+        let copiers = &chain.one_log.as_ref()?.copiers.running;
+        // One that has it does not lose its place for another's sake.
+        let has_one = |copier: &Copier| {
+            chain.has_synchronous_journal()
+                && copier.can_have_journal() != Some(false)
+                && chain.in_sync_since(&copier.clusters()[1].name).is_some()
+        };
+        let all = Vec::from_iter(copiers.iter().map(Copier::can_have_journal));
+        match () {
+            () if !self.agree_on_journal(chain) => Some(false),
+            () if self.follows() || copiers.iter().any(has_one) => Some(true),
+            () if all.contains(&Some(false)) => Some(false),
+            () => all.into_iter().min()?,
         }
     }
 

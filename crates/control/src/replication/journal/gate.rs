@@ -26,6 +26,7 @@ pub(super) struct Round {
 
 /// Waits briefly until a lane may copy the transactions before these numbers. Returns the limit of each partition for which it may not.
 pub(in crate::replication) async fn await_records(link: &Link, ends: &[(Log, i64)]) -> BTreeMap<Log, i64> {
+    ends.iter().for_each(|((topic, _), _)| link.note_transactional(topic));
     let short = |journal: &Journal, round: &Round| {
         let limit = |log| if round.exempt.contains(log) { OPEN } else { journal.decided(log).unwrap_or(0) };
         let due = ends.iter().filter(|_| !round.has_failed && Rule::WholeRecords.holds());

@@ -1,7 +1,7 @@
 //! Starts the tasks of a journal, and decides what follows if it cannot be written.
 
 use super::{
-    IDLE,
+    IDLE, PATIENCE,
     gate::Round,
     index,
     topic::{INDEX, Partition},
@@ -12,11 +12,8 @@ use crate::replication::{
     link::{Fault, Link, RETRY, RETRY_STOPPED, Vote},
 };
 use pointsman_core::Now;
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 use tokio::time::{sleep, timeout};
-
-/// After faults for so long, the standby has to do without a journal.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(link: Arc<Link>) {
     // An asynchronous chain without transactions gets no topic.
@@ -72,7 +69,10 @@ async fn probe(link: &Arc<Link>) -> Result<(), Fault> {
         }
     }
     // A cluster creates its transaction log at the first question, and no failover should wait for that.
-    let _ = target.transaction_coordinator("pointsman").await;
+    let found = target.transaction_coordinator("pointsman").await;
+    if !link.has_manifests && link.around.transactional.revision() > 0 {
+        found?;
+    }
     Partition::new(link, INDEX).prepare().await
 }
 

@@ -23,7 +23,8 @@ use super::link::Link;
 use crate::kafka::Log;
 use pointsman_core::log::journal::{Journal, Manifest};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
@@ -31,6 +32,9 @@ use tokio::sync::{Notify, watch};
 
 /// The longest wait of a Fetch, and of a task without work.
 pub(super) const IDLE: Duration = Duration::from_millis(250);
+
+/// After faults for so long, the standby has to do without a journal.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What the tasks of a copier share of it.
 #[derive(Default)]
@@ -43,6 +47,8 @@ pub(super) struct Shared {
     round: watch::Sender<gate::Round>,
     /// The groups whose offsets were copied since the last seal, each with [`Journal::next`] before that.
     paid: watch::Sender<BTreeMap<Arc<str>, i64>>,
+    /// The topics in which this copier has seen a transaction. Others may only have the hash of one.
+    topics: watch::Sender<BTreeSet<Arc<str>>>,
     /// Wakes the writer.
     pub(super) due: Notify,
     /// Wakes the reader of the index.
@@ -97,8 +103,8 @@ impl Link {
         self.watches(topic) && self.around.transactional.has(topic)
     }
 
-    pub(super) fn note_transactional(&self, topic: &str) {
-        if !self.around.transactional.has(topic) {
+    pub(super) fn note_transactional(&self, topic: &Arc<str>) {
+        if self.journal.topics.send_if_modified(|topics| topics.insert(topic.clone())) {
             self.around.transactional.add(topic);
             self.journal.due.notify_one();
             self.due.notify_one();
@@ -118,14 +124,11 @@ impl Link {
             || !self.commits_after(0).0.is_empty()
     }
 
-    /// The number up to which a failover would have a log, if an open transaction has stopped its copy at this one.
-    pub(super) fn end_with_journal(&self, log: &Log, copied: i64) -> i64 {
+    /// The numbers that it has of each log from the first open transaction on.
+    pub(super) fn unstable_in_journal(&self) -> BTreeMap<Log, Range<i64>> {
         self.journal.read(|journal| {
-            let tail = journal
-                .tails
-                .get(log)
-                .filter(|tail| tail.stable() == copied && tail.is_of(self.log(log).open()));
-            tail.map_or(copied, |tail| tail.numbers().end)
+            let current = journal.tails.iter().filter(|(log, tail)| tail.is_of(self.log(log).open()));
+            current.map(|(log, tail)| (log.clone(), tail.stable()..tail.numbers().end)).collect()
         })
     }
 

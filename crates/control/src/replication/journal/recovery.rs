@@ -17,13 +17,19 @@ use pointsman_core::{
     log::{Replay, ReplayedTails, journal::Journal},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::{sync::oneshot, task::JoinSet, time::sleep};
+use tokio::{
+    sync::oneshot,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 /// After failures for so long, the chain may return to its former cluster.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// An asynchronous one goes on without the journal.
 const ASYNCHRONOUS_PATIENCE: Duration = Duration::from_secs(3);
+/// It does so after this time in any case.
+const ASYNCHRONOUS_LIMIT: Duration = Duration::from_secs(15);
 
 /// It ends when this is dropped.
 pub(crate) struct Recovery(Arc<Link>);
@@ -50,7 +56,10 @@ impl Recovery {
         let own = link.clone();
         link.around.tasks.spawn(Box::pin(async move {
             stopped.await;
-            let outcome = crate::tasks::catch_panic(run(&own, &producers)).await;
+            let limit = if own.has_manifests { ASYNCHRONOUS_LIMIT } else { Duration::MAX };
+            let outcome = timeout(limit, crate::tasks::catch_panic(run(&own, &producers))).await;
+            let outcome =
+                outcome.unwrap_or_else(|_| Some(Err(format!("its replay takes more than {limit:?}"))));
             report(outcome.unwrap_or_else(|| Err("its task has panicked".into())));
         }));
         Self(link)
@@ -106,7 +115,7 @@ async fn attempt(
     refused: &mut transactions::Aborted,
 ) -> Result<Recovered, Fault> {
     let mut index = Partition::new(link, INDEX);
-    if link.has_manifests && index.is_missing().await? {
+    if link.synchronous.is_none() && index.is_missing().await? {
         return Err(Fault::Lasting("the standby has none".into()));
     }
     let mut journal = index.load().await?;

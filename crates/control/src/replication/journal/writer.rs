@@ -33,6 +33,8 @@ use tokio::time::{sleep, timeout};
 
 /// Time between two trims.
 const TRIM_EVERY: Duration = Duration::from_secs(1);
+/// Every instance reads the index, so a seal encloses no more than this.
+const ENCLOSED_BYTES: usize = 8 << 10;
 /// The shortest round of an asynchronous journal.
 const LINGER: Duration = Duration::from_millis(5);
 /// The first pause while markers are missing.
@@ -62,6 +64,10 @@ struct Writer {
     /// With manifests: the partitions that the search has given up, and the number of the commits that it has dealt with.
     exempt: BTreeSet<Log>,
     commits: usize,
+    /// Since when each pass has failed to read a partition.
+    unread: BTreeMap<Log, Now>,
+    /// The offset of the record that its last seal encloses.
+    enclosed_at: Option<i64>,
 }
 
 pub(super) async fn run(link: &Arc<Link>) -> Result<(), Fault> {
@@ -78,6 +84,8 @@ impl Writer {
         Self {
             exempt: BTreeSet::new(),
             commits: 0,
+            unread: BTreeMap::new(),
+            enclosed_at: None,
             source: Source::new(&link),
             coordinators: Brokers::new(&link.source),
             index: Partition::new(&link, INDEX),
@@ -97,10 +105,12 @@ impl Writer {
     async fn write(mut self) -> Result<(), Fault> {
         let (link, mut was_awaited) = (self.link.clone(), false);
 
-        self.enter(&Entry::Notes(Vec::new())).await?;
-        if !link.is_awaited() && !link.has_manifests {
+        enter(&self.link, &mut self.index, &Entry::Notes(Vec::new())).await?;
+        let mut has_coordinators = link.has_manifests || link.around.transactional.revision() > 0;
+        if !link.is_awaited() && (!link.has_manifests || link.journal.error().is_some()) {
             let mut draft = link.journal.read(Draft::new);
             draft.clear();
+            draft.settle(i64::MAX);
             self.seal(draft, false).await?;
         }
         while may_write(&link) && std::mem::replace(&mut was_awaited, link.is_awaited()) <= was_awaited {
@@ -109,6 +119,11 @@ impl Writer {
             } else {
                 link.journal.read(|journal| self.check(journal))?;
                 Box::pin(self.round()).await?;
+            }
+            if !has_coordinators && link.around.transactional.revision() > 0 {
+                // The probe has not insisted on them, and a failover would wait for ever.
+                Brokers::new(&link.target).transaction_coordinator("pointsman").await?;
+                has_coordinators = true;
             }
             link.journal.fault.send_replace(None);
             self.source.watch(link.journal.read(|journal| ends(&journal.tails).collect()));
@@ -153,7 +168,8 @@ impl Writer {
     async fn round(&mut self) -> Result<(), Fault> {
         let (link, mut pause) = (self.link.clone(), MARKER_PAUSE);
         let asked = link.journal.asked.load(Ordering::Relaxed);
-        let (mut draft, was_whole) = (self.next_draft(), link.journal.read(|journal| journal.is_whole));
+        let (mut draft, was_whole) =
+            (self.next_draft().await?, link.journal.read(|journal| journal.is_whole));
         let mut is_whole = link.is_awaited();
         let mut asks_coordinators = is_whole && (!was_whole || asked > *link.journal.served.borrow());
         draft.remove(|log, tail| is_gone(&link, log, tail));
@@ -175,7 +191,6 @@ impl Writer {
                 draft.remove(|log, tail| is_gone(&link, log, tail));
             }
         }
-        self.flush(&mut draft).await?;
         self.seal(draft, is_whole).await?;
         if is_whole {
             link.journal.served.send_replace(asked);
@@ -183,24 +198,37 @@ impl Writer {
         Ok(())
     }
 
-    fn next_draft(&mut self) -> Draft {
-        let (draft, sealed) = self.link.journal.read(|journal| (Draft::new(journal), journal.sealed));
+    async fn next_draft(&mut self) -> Result<Draft, Fault> {
+        let (mut draft, sealed, enclosed) =
+            self.link.journal.read(|journal| (Draft::new(journal), journal.sealed, journal.last_record()));
         if std::mem::replace(&mut self.sealed, sealed) != sealed {
-            self.trim = None;
+            (self.trim, self.enclosed_at) = (None, None);
         }
-        draft
+        if let Some(value) = enclosed {
+            let offset = match self.enclosed_at {
+                Some(offset) => offset,
+                None => self.data.append(&value).await?,
+            };
+            self.enclosed_at = Some(offset);
+            note_data(&mut draft, offset, &value)?;
+        }
+        Ok(draft)
     }
 
     /// For the partitions of topics with transactions.
     async fn begin_tails(&mut self, draft: &mut Draft) {
         let link = &self.link.clone();
-        let revisions = [link.source.cluster.topology.load().revision, link.around.transactional.revision()];
+        let revisions = [
+            link.source.cluster.topology.load().revision,
+            link.around.transactional.revision() + link.journal.topics.borrow().len() as u64,
+        ];
         if revisions[1] == 0 || (revisions == self.searched.0 && link.now() < self.searched.1) {
             return;
         }
         self.searched = (revisions, link.now() + IDLE);
         let mut new = link.watched_partitions();
         new.retain(|log| link.is_transactional(&log.0) && !draft.tails().contains_key(log));
+        new.retain(|(topic, _)| !link.has_manifests || link.journal.topics.borrow().contains(topic));
         self.exempt =
             new.extract_if(.., |log| link.has_manifests && manifests::is_exempt(link, log)).collect();
         new.retain(|log| link.whole_place(log).is_some());
@@ -310,22 +338,31 @@ impl Writer {
             )));
         }
         let value = std::mem::take(&mut self.parts).encode();
-        if self.link.has_manifests {
-            self.link.pace(value.len()).await;
-        }
+
         let offset = self.data.append(&value).await?;
-        draft
-            .note_data(offset, value.len())
-            .then_some(())
-            .ok_or_else(|| Fault::Lasting("a part of it is lost".into()))
+        note_data(draft, offset, &value)
     }
 
-    async fn seal(&mut self, draft: Draft, is_whole: bool) -> Result<(), Fault> {
+    async fn seal(&mut self, mut draft: Draft, is_whole: bool) -> Result<(), Fault> {
+        if self.parts.bytes() > ENCLOSED_BYTES || draft.bytes() > JOURNAL_BYTES {
+            self.flush(&mut draft).await?;
+        }
+        let enclosed = (!self.parts.0.is_empty()).then(|| std::mem::take(&mut self.parts).encode());
+        enclosed.iter().for_each(|value| draft.enclose(value));
         let first = |journal: &Journal| journal.data.first().map(|range| range.start);
         let (seal, before) =
             self.link.journal.read(|journal| (draft.finish(is_whole, journal), first(journal)));
         let Some(seal) = seal else { return Ok(()) };
-        self.sealed = Some(self.enter(&Entry::Seal(seal)).await?);
+        let data = async {
+            match &enclosed {
+                Some(value) => self.data.append(value).await.map(Some),
+                None => Ok(None),
+            }
+        };
+        let entry = Entry::Seal(seal);
+        let (sealed, enclosed_at) =
+            tokio::join!(Box::pin(enter(&self.link, &mut self.index, &entry)), Box::pin(data));
+        (self.sealed, self.enclosed_at) = (Some(sealed?), enclosed_at?);
         let (sealed, after) = self.link.journal.read(|journal| (journal.sealed, first(journal)));
         if sealed != self.sealed {
             return Err(Fault::Transient("another instance writes it".into()));
@@ -364,7 +401,7 @@ impl Writer {
             self.link.journal.read(|journal| (journal.next >= due).then(|| journal.clone()))
         {
             let former = std::mem::replace(&mut self.checkpoint, journal.next);
-            self.enter(&Entry::Checkpoint(journal.into())).await?;
+            enter(&self.link, &mut self.index, &Entry::Checkpoint(journal.into())).await?;
             self.delete_before(INDEX, former);
         }
         Ok(())
@@ -373,13 +410,19 @@ impl Writer {
     fn delete_before(&self, partition: i32, offset: i64) {
         self.link.around.tasks.spawn(Box::pin(Partition::new(&self.link, partition).delete_before(offset)));
     }
+}
 
-    async fn enter(&mut self, entry: &Entry) -> Result<i64, Fault> {
-        let entered = timeout(COPY_REQUEST, self.index.enter(entry)).await;
-        entered.map_err(|_| {
-            self.link.target.transient("Pointsman's user cannot read it, or a broker does not answer")
-        })?
-    }
+async fn enter(link: &Link, index: &mut Partition, entry: &Entry) -> Result<i64, Fault> {
+    let entered = timeout(COPY_REQUEST, index.enter(entry)).await;
+    entered
+        .map_err(|_| link.target.transient("Pointsman's user cannot read it, or a broker does not answer"))?
+}
+
+fn note_data(draft: &mut Draft, offset: i64, value: &[u8]) -> Result<(), Fault> {
+    draft
+        .note_data(offset, value.len())
+        .then_some(())
+        .ok_or_else(|| Fault::Lasting("a part of it is lost".into()))
 }
 
 /// The number at which the copy of a tail's partition ends; −1: that is not known.

@@ -126,7 +126,7 @@ impl Standby {
         if let Err(Fault::Transient(why)) = side.ask(admin.coordinator("pointsman")).await {
             return Err(why);
         }
-        if self.link.has_journal() && self.link.journal.is_possible() != Some(false) {
+        if self.link.has_journal() {
             adoption::prepare(self, target).await.map_err(Fault::words)?;
         }
         self.catch_up().await?;

@@ -1,6 +1,6 @@
 //! Serves the answers that wait for a note.
 //!
-//! The end of a transaction is noted after its markers and its offsets. Only then does its producer begin the next one, so the journal never
+//! The end of a transaction is noted after its markers. Only then does its producer begin the next one, so the journal never
 //! mixes two.
 
 use super::{Standby, until};
@@ -59,7 +59,7 @@ impl Notary {
             Event::Added(_) | Event::Wrote(_) | Event::Offsets(_) => {
                 drop(timeout(self.standby.timeout() / 4, self.describe(&mut note)).await);
             }
-            Event::Ended(phase, _) => note.event = Event::Ended(phase, self.await_end(&note, phase).await),
+            Event::Ended(phase, _) => return self.end(note, phase).await,
             Event::Replaced(_) => {
                 let Some((former, began)) = self.subject(&note).await else { return };
                 // The successor goes on from what the coordinator has made of the last transaction.
@@ -69,7 +69,7 @@ impl Notary {
                 }
                 note.event = Event::Replaced(Some(began));
             }
-            Event::Adopted(_) | Event::Abandoned => {}
+            Event::Adopted(_) | Event::Abandoned | Event::Paid(_) => {}
         }
         self.appender.enter(Some(note)).await;
     }
@@ -83,23 +83,56 @@ impl Notary {
             .read(|journal| journal.subject(note).map(|known| (known.producer, known.began)))
     }
 
-    /// Returns the `began` of the transaction, when the standby has its outcome.
-    async fn await_end(&self, note: &Note, phase: Phase) -> Option<i64> {
+    /// Notes the end of a transaction when the journal has its markers, and copies its offsets.
+    async fn end(&self, note: Note, phase: Phase) {
         let (link, id) = (&self.standby.link, note.producer.0);
-        let is_in_sync = self.standby.present().in_sync.contains(&link.target.id);
-        let began = self.subject(note).await.map(|(_, began)| began);
+        let is_in_sync = link.is_in_sync();
+        // With version 2 the epoch says which transaction this is.
+        let known =
+            link.journal.read(|journal| journal.subject(&note).map(|known| (known.producer, known.began)));
+        let mut subject = match known.filter(|_| phase == Phase::Committed { raises_epoch: true }) {
+            None => self.subject(&note).await,
+            known => known,
+        };
         // Only a barrier finds what has not waited: batches in flight at an abort, and all from before the standby has joined.
-        if phase == Phase::Aborted || began.is_none() || !is_in_sync {
+        let needs_barrier = phase == Phase::Aborted || subject.is_none() || !is_in_sync;
+        if needs_barrier {
             self.complete(vec![Job::Transaction(id)]).await;
-            self.await_seal(note.producer).await;
-            // The leader may have adopted it meanwhile.
-            return if began.is_none() && !is_in_sync {
-                self.subject(note).await.map(|(_, began)| began)
-            } else {
-                began
-            };
         }
         self.await_seal(note.producer).await;
+        if subject.is_none() && !is_in_sync {
+            // The leader may have adopted it meanwhile.
+            subject = self.subject(&note).await;
+        }
+        let (next, are_owed) = link.journal.read(|journal| {
+            (journal.next, journal.subject(&note).is_some_and(|known| known.offsets.is_empty()))
+        });
+        let ended = self.appender.enter(Some(Note {
+            event: Event::Ended(phase, subject.map(|(_, began)| began)),
+            ..note.clone()
+        }));
+        let copied = async {
+            if !needs_barrier {
+                self.copy_offsets(id).await;
+            }
+        };
+        // Without records no seal has taken the offsets over, and the note drops them.
+        if are_owed {
+            tokio::join!(copied, ended);
+        } else {
+            copied.await;
+            ended.await;
+        }
+        if link.journal.read(|journal| journal.due_offsets(id).any(|offsets| !offsets.is_empty())) {
+            let appender = self.appender.clone();
+            link.around.tasks.spawn(async move {
+                _ = timeout(IDLE, appender.enter(Some(Note { event: Event::Paid(next), ..note }))).await
+            });
+        }
+    }
+
+    async fn copy_offsets(&self, id: i64) {
+        let link = &self.standby.link;
         let commits = link.journal.read(|journal| {
             let groups = journal.due_offsets(id).flatten().map(|(group, offsets)| {
                 let logs = offsets.iter().map(|(log, ..)| log.clone());
@@ -111,7 +144,6 @@ impl Notary {
             let are_visible = await_markers(&mut *self.source.lock().await, &[id]).await == Ok(true);
             self.complete(if are_visible { commits } else { vec![Job::Transaction(id)] }).await;
         }
-        began
     }
 
     /// Waits for the markers of a producer. That counts against the standby only while the active cluster answers a barrier.

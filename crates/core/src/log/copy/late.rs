@@ -180,6 +180,9 @@ impl LateRecords {
             let is_kept = (span.real..span.end).contains(&record.offset)
                 && same.is_some_and(|at| self.records[at].is(record));
             self.returned.extend(is_kept.then_some(number));
+            if batch.is_committed && (span.real..span.end).contains(&record.offset) {
+                self.note_value(record, Some(number), false);
+            }
             Ok(())
         })
     }

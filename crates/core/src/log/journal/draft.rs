@@ -12,6 +12,7 @@ use crate::log::{
     Rule, Span,
     copy::{BadBatch, Fetched, FetchedBatch},
 };
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -124,6 +125,11 @@ impl Draft {
         follows
     }
 
+    /// The seal carries the last record of the data itself, so both can be written at once. The next draft has to [note](Self::note_data) it first.
+    pub fn enclose(&mut self, value: &[u8]) {
+        self.seal.enclosed = STANDARD.encode(value);
+    }
+
     /// Ends a pass, and returns whether it needs another one.
     pub fn end_pass(&mut self) -> bool {
         std::mem::take(&mut self.has_news)
@@ -178,7 +184,7 @@ impl Draft {
         self.seal.paid = paid;
     }
 
-    /// After a pass: takes the commits since the last seal, and withholds those that lack a marker. Later ones of their producer wait too.
+    /// After a pass: takes the commits since the last seal, and withholds those that lack a marker. Later ones of their producer or their input wait too.
     ///
     /// Nothing waits for the `exempt` partitions. The pass has not reached the end of the `unread` ones.
     pub fn withhold(
@@ -193,7 +199,7 @@ impl Draft {
                 || (manifest.parts().next().is_some() && journal.has_commit(manifest))
         };
         let new = new.iter().filter(|manifest| !is_known(manifest)).map(|manifest| (&**manifest, None));
-        let mut waiting = BTreeSet::new();
+        let (mut waiting, mut inputs) = (BTreeSet::new(), BTreeSet::new());
         for (manifest, since_ms) in
             journal.withheld.iter().map(|commit| (&commit.manifest, Some(commit.since_ms))).chain(new)
         {
@@ -204,12 +210,14 @@ impl Draft {
                     && self.tails.get(partition).is_some_and(|tail| tail.numbers().end <= last)
             };
             let waits = waiting.contains(&manifest.committer)
+                || manifest.inputs().any(|input| inputs.contains(&input))
                 || manifest
                     .unmarked(&self.tails)
                     .any(|(partition, last)| !exempt.contains(partition) && !is_lost(partition, last));
             let since_ms = since_ms.unwrap_or(now_ms);
             if waits && now_ms.saturating_sub(since_ms) < JOURNAL_WITHHELD_MS && Rule::Manifest.holds() {
                 waiting.insert(manifest.committer);
+                inputs.extend(manifest.inputs());
                 self.seal.withheld.push(Withheld { since_ms, manifest: manifest.clone() });
             } else if manifest.is_committed(&self.tails) {
                 add_offsets(&mut self.seal.committed, manifest.offsets.clone());
@@ -227,7 +235,8 @@ impl Draft {
             && self.seal.paid.is_empty()
             && self.seal.committed.is_empty()
             && self.seal.withheld == journal.withheld
-            && (is_whole, &self.seal.data) == (journal.is_whole, &journal.data);
+            && is_whole == journal.is_whole
+            && self.seal.bytes >= journal.bytes;
         (!is_same).then_some(Seal { is_whole, tails, ..self.seal })
     }
 

@@ -90,6 +90,13 @@ impl Manifest {
         ENTRY_BYTES * (self.partitions.len() + self.offsets.len()) + groups.sum::<usize>()
     }
 
+    /// The groups and partitions of its offsets.
+    pub fn inputs(&self) -> impl Iterator<Item = (&str, &Partition)> {
+        self.offsets
+            .iter()
+            .flat_map(|(group, offsets)| offsets.iter().map(move |(partition, ..)| (&**group, partition)))
+    }
+
     /// The partitions with batches.
     pub fn parts(&self) -> impl Iterator<Item = (&Partition, Batches)> {
         self.partitions.iter().filter_map(|(partition, batches)| Some((partition, (*batches)?)))

@@ -13,6 +13,7 @@ pub use parts::Parts;
 pub use transaction::{Event, GroupOffsets, Note, Phase, Producer, Transaction};
 
 use super::{ClusterId, Span, copy::Unstable, synchronous::Partition};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use uuid::Uuid;
@@ -44,7 +45,10 @@ pub struct Seal {
     bytes: u64,
     /// The standby has the offsets that were owed before this entry.
     settled: i64,
-    /// The same for single groups.
+    /// See [`Draft::enclose`]. In Base64.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    enclosed: String,
+    /// What `settled` says, for single groups.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     paid: BTreeMap<Arc<str>, i64>,
     /// The offsets of the manifests that it makes whole.
@@ -74,6 +78,9 @@ pub struct Journal {
     pub data: Vec<Range<i64>>,
     /// Their size.
     pub bytes: u64,
+    /// A further record that the last seal has, in Base64.
+    #[serde(default)]
+    pub enclosed: String,
     /// The last one of each producer id on the active cluster.
     pub transactions: BTreeMap<i64, Transaction>,
     /// Oldest first.
@@ -166,6 +173,11 @@ impl Journal {
         }
     }
 
+    /// The record of the data that follows [`Self::data`].
+    pub fn last_record(&self) -> Option<Vec<u8>> {
+        STANDARD.decode(&self.enclosed).ok().filter(|value| !value.is_empty())
+    }
+
     /// Where each open transaction begins in each partition.
     pub fn beginnings(&self) -> impl Iterator<Item = (Producer, &Partition, i64)> {
         beginnings(&self.tails)
@@ -186,7 +198,7 @@ impl Journal {
         }
         let is_paid = |owed: &Owed| owed.offsets.keys().all(|group| seal.paid.get(group) > Some(&owed.since));
         self.owed.retain(|owed| owed.since >= seal.settled && !is_paid(owed));
-        self.withheld = seal.withheld;
+        (self.withheld, self.enclosed) = (seal.withheld, seal.enclosed);
         for (group, more) in seal.committed {
             // One entry for each group, however long the standby refuses it.
             let known = self.owed.extract_if(.., |owed| owed.offsets.contains_key(&group)).last();

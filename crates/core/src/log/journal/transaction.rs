@@ -47,6 +47,8 @@ pub enum Event {
     Replaced(Option<i64>),
     /// Pointsman has answered an abort that the coordinator does not know of.
     Abandoned,
+    /// The standby has the offsets that it was owed before this entry.
+    Paid(i64),
 }
 
 /// How far a transaction has got.
@@ -125,7 +127,7 @@ impl Transaction {
                 self.bases.extend(newer);
             }
             Event::Offsets(groups) => add_offsets(&mut self.offsets, groups),
-            Event::Ended(..) | Event::Replaced(_) | Event::Abandoned => {}
+            Event::Ended(..) | Event::Replaced(_) | Event::Abandoned | Event::Paid(_) => {}
         }
     }
 }
@@ -162,7 +164,9 @@ impl Journal {
         match (&note.event, subject.and_then(|id| self.transactions.get_mut(&id))) {
             (Event::Ended(phase, began), Some(known)) if *began == Some(known.began) => {
                 known.end(*phase, at_ms);
-                self.owed.retain(|owed| owed.producer != note.producer.0);
+            }
+            (Event::Paid(before), _) => {
+                self.owed.retain(|owed| owed.producer != note.producer.0 || owed.since >= *before)
             }
             (Event::Replaced(began), Some(known)) if *began == Some(known.began) => {
                 drop(known.end(Phase::Fenced, at_ms));

@@ -23,7 +23,8 @@ pub(super) struct Ledger {
 
 impl Holders {
     /// Says whether a chain has manifests; `None`: not all instances have `copy.journal` on it. A change leaves gaps in the open ones.
-    pub fn set_journaled(&self, chain: usize, has_manifests: Option<bool>) {
+    /// Returns whether it is one.
+    pub fn set_journaled(&self, chain: usize, has_manifests: Option<bool>) -> bool {
         let mut table = self.table();
         let before = table.journaled.remove(&chain);
         table.journaled.extend(has_manifests.map(|has_manifests| (chain, has_manifests)));
@@ -31,6 +32,7 @@ impl Holders {
             let own = table.producers.values_mut().filter(|holder| holder.chain() == Some(chain));
             own.for_each(|holder| holder.manifest.coverage = Coverage::Broken);
         }
+        before != has_manifests
     }
 
     /// Whether all have it on the chain of a term.

@@ -1,12 +1,14 @@
 //! Who checks the member of a TxnOffsetCommit: its coordinator, or after a move the table of [committers](crate::producers::committers).
 
 use crate::{
-    config::Replication,
     producers::committers::Claim,
     rules::{Context, commits},
     snapshot::OneLog,
+    support::error,
 };
 use pointsman_wire::value::Struct;
+
+const FENCED_INSTANCE_ID: i16 = 82;
 
 #[derive(Debug)]
 pub(super) enum Check {
@@ -21,14 +23,12 @@ impl Check {
         let (known, ids) = (&cx.chain.commits, cx.active.producer_ids);
         let member = (request.str("MemberId").into(), request.i32("GenerationId"));
         let claim = Claim { group: request.str("GroupId").into(), member };
-        if claim.member.0.is_empty()
-            || cx.chain.replication != Replication::Asynchronous
-            || known.holders.is_partial()
+        if claim.member.0.is_empty() || !known.holders.is_journaled(ids.term()) || known.holders.is_partial()
         {
             return None;
         }
         let has_moved = known.committers.accepted_in(&claim).is_some_and(|term| ids.follows(term));
-        if !(has_moved && known.holders.is_journaled(ids.term()) && has_lost_nothing(request, one_log, cx)) {
+        if !(has_moved && has_lost_nothing(request, one_log, cx)) {
             known.committers.asked(&claim);
             return Some(Self::Coordinator(claim));
         }
@@ -38,14 +38,18 @@ impl Check {
         Some(Self::Table(claim))
     }
 
-    /// The coordinator has taken the offsets. Returns whether they may be committed.
-    pub(super) fn end(&self, cx: &Context<'_>) -> bool {
-        let (Self::Coordinator(claim) | Self::Table(claim), committers) =
-            (self, &cx.chain.commits.committers);
-        if matches!(self, Self::Table(_)) {
-            return committers.accepted_in(claim).is_some();
+    /// Takes the coordinator's best code. Returns false if it has taken offsets that must not be committed.
+    pub(super) fn end(&self, code: i16, cx: &Context<'_>) -> bool {
+        let committers = &cx.chain.commits.committers;
+        match (self, code) {
+            (Self::Table(claim), 0) => return committers.accepted_in(claim).is_some(),
+            (Self::Coordinator(claim), 0) => committers.accepted(claim, cx.active.producer_ids.term()),
+            (
+                Self::Coordinator(claim),
+                error::ILLEGAL_GENERATION | error::UNKNOWN_MEMBER_ID | FENCED_INSTANCE_ID,
+            ) => committers.refused(claim),
+            _ => {}
         }
-        committers.accepted(claim, cx.active.producer_ids.term());
         true
     }
 }

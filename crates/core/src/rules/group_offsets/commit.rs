@@ -209,7 +209,8 @@ impl Commit {
     /// Takes the answer of the member's cluster, and writes on the others.
     fn spread(mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
         self.take_home(answers.first().and_then(Option::as_ref));
-        if self.accepted().next().is_some() && self.by.check.as_ref().is_some_and(|check| !check.end(cx)) {
+        let best = self.parts.iter().map(|part| part.code).min_by_key(|code| *code != 0);
+        if self.by.check.as_ref().zip(best).is_some_and(|(check, code)| !check.end(code, cx)) {
             self.parts.iter_mut().for_each(|part| part.code = error::UNKNOWN_MEMBER_ID);
         }
         for (part, (_, asked)) in

@@ -105,7 +105,9 @@ impl Session {
         }
         let body = exchange.decode(&request.form.frame).unwrap_or_default();
         // Monitors ask for all topics.
-        for group in rules::commits::groups(&body).filter(|group| !rules::commits::is_all(group)) {
+        for group in rules::commits::groups(&body)
+            .filter(|group| !rules::commits::is_all(group) || body.bool("RequireStable"))
+        {
             request.out.awaits = request.out.awaits.max(committers.fetched(group.str("GroupId")));
         }
         Ok(())

@@ -132,7 +132,7 @@ impl Stage {
                 instance.take_over()?;
                 until_serving(instance).map(drop)
             }
-            Step::Verify => self.verify(asked),
+            Step::Verify => self.verify(asked, new),
             Step::Lose(cluster) => {
                 self.clusters[cluster].kill(0);
                 Ok(())
@@ -144,7 +144,7 @@ impl Stage {
     }
 
     /// The command alone would pass a copy that has stalled, so the brokers are asked first.
-    fn verify(&self, asked: &Instance) -> Result<(), String> {
+    fn verify(&self, asked: &Instance, new: &Path) -> Result<(), String> {
         let [active, standby] = self.roles()?.map(|cluster| self.direct(cluster));
         for (topic, partition) in
             TOPICS.iter().flat_map(|topic| (0..).take(PARTITIONS).map(move |index| (topic, index)))
@@ -159,8 +159,12 @@ impl Stage {
             })?;
         }
         command(asked, &["replication", "verify"])?;
+        // After the last instance, the standby joins again with a journal, which covers more.
+        let gaps = if self.instances.iter().all(|instance| instance.binary == new) { 1 } else { 2 };
         let is_protected = |main: &Value| {
-            main["replication"] != "synchronous" || main["one_log"]["synchronous"]["protected"] == true
+            let protection = &main["one_log"]["synchronous"];
+            main["replication"] != "synchronous"
+                || (protection["protected"] == true && protection["not_covered"][gaps].is_null())
         };
         asked.until(|status| is_protected(&status["virtual_clusters"][0])).map(drop)
     }

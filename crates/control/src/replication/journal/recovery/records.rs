@@ -102,20 +102,28 @@ pub(super) async fn write(
     ));
     let (mut data, mut held) = (Partition::new(link, DATA), 0);
     let damaged = || Fault::Lasting("a part of it is lost".into());
+    let pack = |rests: &mut Rests, offset, value| {
+        let mut bytes = 0;
+        for (log, batches) in Parts::decode(value).ok_or_else(damaged)?.0 {
+            if let Some(rest) = rests.get_mut(&log).filter(|rest| rest.tail.born <= offset) {
+                bytes += rest.pack(link, (replay.term, &log), batches, &transactions)?;
+            }
+        }
+        Ok::<_, Fault>(bytes)
+    };
     for mut offsets in journal.data.clone() {
         while !offsets.is_empty() && !is_done(&rests) {
             for record in data.read_some(&mut offsets).await? {
-                for (log, batches) in Parts::decode(record.value).ok_or_else(damaged)?.0 {
-                    if let Some(rest) = rests.get_mut(&log).filter(|rest| rest.tail.born <= record.offset) {
-                        held += rest.pack(link, (replay.term, &log), batches, &transactions)?;
-                    }
-                }
+                held += pack(&mut rests, record.offset, record.value)?;
             }
             if held >= COPY_FETCH_BYTES {
                 held = 0;
                 flush(link, &mut rests, &transactions).await?;
             }
         }
+    }
+    if let Some(value) = journal.last_record() {
+        pack(&mut rests, OPEN, value.into())?;
     }
     flush(link, &mut rests, &transactions).await?;
     is_done(&rests).then_some(()).ok_or_else(damaged)

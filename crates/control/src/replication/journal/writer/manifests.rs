@@ -1,24 +1,28 @@
 //! The rounds of an asynchronous journal. No producer waits, so each has one pass, and manifests say which commits that has torn.
 
-use super::{super::gate::Round, Writer, is_gone};
+use super::{
+    super::{PATIENCE, gate::Round},
+    Writer, is_gone,
+};
 use crate::{
     clock::Clock,
     kafka::Log,
     replication::link::{Fault, Link},
 };
 use pointsman_core::{
-    limits::JOURNAL_BACKLOG,
+    limits::{JOURNAL_BACKLOG, JOURNAL_WITHHELD_MS},
     log::{Places, Stage},
 };
-use std::{collections::BTreeSet, mem::take};
+use std::{collections::BTreeSet, mem::take, time::Duration};
+use tokio::time::timeout;
 
 impl Writer {
     pub(super) async fn round_by_manifests(&mut self) -> Result<(), Fault> {
         let link = self.link.clone();
         let (mut draft, was_used) =
-            (self.next_draft(), link.journal.read(|journal| !journal.tails.is_empty()));
+            (self.next_draft().await?, link.journal.read(|journal| !journal.tails.is_empty()));
         let has_failed = link.journal.round.borrow().has_failed;
-        draft.remove(|log, tail| has_failed || is_gone(&link, log, tail) || is_exempt(&link, log));
+        draft.remove(|log, tail| is_gone(&link, log, tail) || is_exempt(&link, log));
         if was_used && draft.tails().is_empty() {
             draft.clear();
             draft.settle(i64::MAX);
@@ -26,10 +30,20 @@ impl Writer {
         }
         self.begin_tails(&mut draft).await;
         self.trim(&mut draft);
-        let unread = Box::pin(self.pass(&mut draft)).await?;
+        // After a failure no lane waits for it.
+        let unread =
+            timeout(if has_failed { Duration::MAX } else { PATIENCE }, Box::pin(self.pass(&mut draft))).await;
+        let unread = unread.map_err(|_| Fault::Lasting(format!("it is more than {PATIENCE:?} behind")))??;
         // After the pass, so that no marker is newer than the list.
         let (new, commits) = link.commits_after(self.commits);
-        let mut exempt = self.exempt.clone();
+        self.unread = unread
+            .iter()
+            .map(|log| (log.clone(), self.unread.get(log).copied().unwrap_or(link.now())))
+            .collect();
+        let silent = self.unread.iter().filter(|(_, since)| {
+            link.now() >= **since + Duration::from_millis(JOURNAL_WITHHELD_MS.unsigned_abs())
+        });
+        let mut exempt = BTreeSet::from_iter(silent.map(|(log, _)| log).chain(&self.exempt).cloned());
         link.journal.read(|journal| {
             let all = new
                 .iter()
@@ -43,7 +57,7 @@ impl Writer {
             draft.withhold(journal, &new, [&exempt, &unread], Clock::unix_ms().cast_signed());
         });
         link.journal.paid.send_modify(|paid| draft.settle_groups(take(paid)));
-        self.flush(&mut draft).await?;
+
         self.seal(draft, false).await?;
         self.commits = commits;
         link.journal.end_round(Round { commits, exempt, has_failed: false });

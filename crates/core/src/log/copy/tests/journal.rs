@@ -69,6 +69,8 @@ fn a_commit_is_sealed_with_all_its_markers_and_owes_its_offsets_until_its_end() 
     assert_eq!((known.phase, journal.owed.len(), journal.tails[&key(1)].stable()), (COMMITTED, 1, 102));
 
     note(&mut journal, Event::Ended(COMMITTED, Some(known.began)));
+    assert_eq!(journal.owed.len(), 1);
+    note(&mut journal, Event::Paid(i64::MAX));
     assert!(journal.owed.is_empty());
 }
 
