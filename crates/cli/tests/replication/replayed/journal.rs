@@ -141,12 +141,10 @@ fn a_commit_whose_answer_was_lost_succeeds_once() {
 
 #[test]
 fn the_records_behind_one_outlast_the_removal_of_its_lost_cluster() {
-    let mut world = World::new(3).journaled();
-    world.main = world.main.replace(r#", "tertiary""#, "");
-    let mut world = world.start();
+    let mut world = World::new(3).journaled().start();
     world.open_transaction(1);
 
-    world.reconfigure(r#""primary", "secondary""#, "secondary, tertiary");
+    world.reconfigure("\"primary\", ", "");
 
     assert_eq!(world.client.numbered(ORDERS), "0:a 2:b");
 }

@@ -51,9 +51,9 @@ impl Producer {
 
     /// One attempt to send an offset of `orders` as a member, with version 2 of the protocol.
     pub(super) fn send_as(&self, client: &Client, member: &Struct, offset: i64) -> Result<Struct, String> {
-        let request = ["GroupId", "MemberId", "GenerationId"]
-            .into_iter()
-            .fold(self.signed(), |request, field| request.with(field, member.get(field).clone()));
+        let request =
+            self.signed().with("GroupId", member.str("GroupId")).with("MemberId", member.str("MemberId"));
+        let request = request.with("GenerationIdOrMemberEpoch", member.i32("GenerationId"));
         client.try_call(
             (TXN_OFFSET_COMMIT.0, 5),
             &request.with("Topics", topics(("orders", 0), "CommittedOffset", offset)),

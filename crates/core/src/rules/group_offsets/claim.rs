@@ -21,7 +21,7 @@ impl Check {
     /// `None`: it names no member, or not all fetches are known here.
     pub(super) fn begin(request: &mut Struct, one_log: &OneLog, cx: &Context<'_>) -> Option<Self> {
         let (known, ids) = (&cx.chain.commits, cx.active.producer_ids);
-        let member = (request.str("MemberId").into(), request.i32("GenerationId"));
+        let member = (request.str("MemberId").into(), request.i32("GenerationIdOrMemberEpoch"));
         let claim = Claim { group: request.str("GroupId").into(), member };
         if claim.member.0.is_empty() || !known.holders.is_journaled(ids.term()) || known.holders.is_partial()
         {
@@ -33,7 +33,7 @@ impl Check {
             return Some(Self::Coordinator(claim));
         }
         request.set("MemberId", "");
-        request.set("GenerationId", -1);
+        request.set("GenerationIdOrMemberEpoch", -1);
         request.remove("GroupInstanceId");
         Some(Self::Table(claim))
     }
