@@ -25,7 +25,12 @@ impl World {
 
     /// The log has `a`, then `open` in a transaction, and `b` behind that.
     fn open_transaction(&self, version: i16) -> Producer {
-        self.write_copied(ORDERS, "a");
+        // A direct client reaches only one broker of a real cluster.
+        if self.clusters.is_empty() {
+            self.client.write(ORDERS, "a");
+        } else {
+            self.write_copied(ORDERS, "a");
+        }
         self.until_ready(SECONDARY);
         let mut producer = Producer::new(&self.client, "sink", version);
         producer.send(&self.client, ORDERS, "open");

@@ -43,10 +43,22 @@ pub(in crate::replication) async fn known(
     }
     Partition::new(link, INDEX).enter(&Entry::Notes(Vec::new())).await?;
     Ok(link.journal.read(|journal| {
-        let open = journal.transactions.values().filter(|known| {
-            journal.is_complete && known.phase == Phase::Open && obstacle(link, known).is_none()
-        });
-        open.map(|known| (known.producer, known.offsets.clone())).collect()
+        let offsets = |producer: Producer| match journal
+            .transactions
+            .get(&producer.0)
+            .filter(|known| known.producer >= producer)
+        {
+            Some(known)
+                if known.producer > producer
+                    || known.phase == Phase::Fenced
+                    || obstacle(link, known).is_some() =>
+            {
+                None
+            }
+            // Without a note none of its requests was answered, so its client resends them.
+            known => Some((producer, known.map(|known| known.offsets.clone()).unwrap_or_default())),
+        };
+        open.iter().filter(|_| journal.is_complete).filter_map(|open| offsets(open.alias.producer)).collect()
     }))
 }
 

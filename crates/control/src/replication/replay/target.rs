@@ -3,7 +3,7 @@
 use super::source::{Found, Tail};
 use crate::{
     clock::Clock,
-    kafka::Log,
+    kafka::{CallError, Log},
     replication::{
         brokers::{ACKS_MS, Brokers},
         link::{Fault, Link, RETRY, denied},
@@ -13,11 +13,17 @@ use pointsman_core::{
     limits::{REPLAY_WINDOW, REPLAY_WRITERS},
     log::{Alias, ReplayedTransaction, copy::ReplayedBatch},
 };
+use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{task::JoinSet, time::sleep};
 
 /// By the producer id on the source.
 pub(in crate::replication) type Transactions = BTreeMap<i64, ReplayedTransaction>;
+
+/// What a broker says if it has not verified a transaction. It has written nothing then.
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+/// How often such a batch is resent, within 1 s.
+const VERIFICATIONS: u32 = 20;
 
 /// Gets a producer for each transaction. The first request may have to wait for the creation of the transaction log.
 pub(super) async fn register(
@@ -136,6 +142,9 @@ async fn write_tail(
 }
 
 /// The first error ends the replay, so the batches behind it may land anywhere.
+///
+/// A broker verifies the first batch of a transaction in each partition, and refuses it if another partition asks at the same time. So nothing
+/// follows such a batch before its answer, and it is resent.
 pub(in crate::replication) async fn send(
     link: &Link,
     target: &mut Brokers,
@@ -143,13 +152,28 @@ pub(in crate::replication) async fn send(
     transactions: &Transactions,
 ) -> Result<(), Fault> {
     let name = |batch: &ReplayedBatch| Some(&*transactions.get(&batch.producer?)?.name);
-    let requests = Vec::from_iter(batches.iter().map(|batch| (name(batch), batch.bytes.clone())));
-    let (side, connection) = target.connection(link.target.leader(log)?).await?;
-    let _writing = link.begin_write().await;
-    let answers = side.ask(connection.produce_each(log, &requests, ACKS_MS)).await?;
-    for (batch, mut answer) in batches.iter().zip(answers) {
-        if side.part(answer.remove(log))? != batch.offset {
-            return Err(side.transient("a batch has got another offset than expected"));
+    let is_first = |batch: &ReplayedBatch| {
+        batch.producer.is_some()
+            && BatchHeader::parse(&batch.bytes).is_some_and(|header| header.base_sequence == 0)
+    };
+    for batches in batches.chunk_by(|batch, _| !is_first(batch)) {
+        let (mut rest, mut attempts) = (batches, 0..VERIFICATIONS);
+        while !rest.is_empty() {
+            let requests = Vec::from_iter(rest.iter().map(|batch| (name(batch), batch.bytes.clone())));
+            let (side, connection) = target.connection(link.target.leader(log)?).await?;
+            let _writing = link.begin_write().await;
+            let answers = side.ask(connection.produce_each(log, &requests, ACKS_MS)).await?;
+            for (batch, mut answer) in std::mem::take(&mut rest).iter().zip(answers) {
+                let answer = answer.remove(log);
+                let is_unverified = is_first(batch)
+                    && matches!(answer, Some(Err(CallError::Code { code: NOT_ENOUGH_REPLICAS, .. })));
+                if is_unverified && let Some(attempt) = attempts.next() {
+                    rest = std::slice::from_ref(batch);
+                    sleep(RETRY / 10 * attempt).await;
+                } else if side.part(answer)? != batch.offset {
+                    return Err(side.transient("a batch has got another offset than expected"));
+                }
+            }
         }
     }
     Ok(())
