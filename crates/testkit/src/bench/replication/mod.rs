@@ -1,6 +1,6 @@
 //! `bench --replication`: what the copy costs on real Kafka, beside MirrorMaker 2.
 //!
-//! Except for a failover and the part `synchronous`, producers write directly to the primary. So the figures of Pointsman are those of its copier.
+//! Except for a failover and the parts `synchronous` and `streams`, producers write directly to the primary. So the figures of Pointsman are those of its copier.
 
 mod beside;
 mod distance;
@@ -10,6 +10,7 @@ mod measure;
 mod mirrormaker;
 mod options;
 mod size;
+mod streams;
 mod synchronous;
 
 use super::proc;
@@ -51,6 +52,9 @@ pub(super) fn main(args: &[String]) -> Result<(), String> {
     if options.has(Part::Synchronous) {
         synchronous::run(&options, &mut report);
         failover::run(&options, &mut report, true);
+    }
+    if options.has(Part::Streams) {
+        streams::run(&options, &mut report);
     }
     println!("{}; load average {:.1}\n{options}\n", proc::machine(), process::load_average());
     report.finish()

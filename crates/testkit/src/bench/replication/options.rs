@@ -16,6 +16,8 @@ cargo xtask bench --replication [options]
                           size      a producer's pause with one log and many idle partitions, beside that with 20
                           size-copy the same with replication
                           synchronous  acknowledgements, throughput, other topics and a failover, with round trips of 0, 2 and 50 ms
+                          streams   records/s of Streams with exactly_once_v2 and synchronous, at 2 and 50 ms
+  --beside PATH         another Pointsman for the part streams; repeatable
   --rounds N            of cost, delay, failover and size, default 3
   --megabytes N         of records in a round of cost, default 250
   --seconds N           of a measurement of delay, distance and idle, default 10
@@ -25,7 +27,7 @@ cargo xtask bench --replication [options]
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 
-const PARTS: [(&str, Part); 8] = [
+const PARTS: [(&str, Part); 9] = [
     ("cost", Part::Cost),
     ("delay", Part::Delay),
     ("distance", Part::Distance),
@@ -34,6 +36,7 @@ const PARTS: [(&str, Part); 8] = [
     ("size", Part::Size),
     ("size-copy", Part::SizeCopy),
     ("synchronous", Part::Synchronous),
+    ("streams", Part::Streams),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,6 +49,7 @@ pub(super) enum Part {
     Size,
     SizeCopy,
     Synchronous,
+    Streams,
 }
 
 pub(super) struct Options {
@@ -54,6 +58,7 @@ pub(super) struct Options {
     pub(super) megabytes: u16,
     pub(super) seconds: u16,
     pub(super) partitions: u16,
+    pub(super) beside: Vec<std::path::PathBuf>,
     pub(super) deployment: Deployment,
 }
 
@@ -61,9 +66,11 @@ impl Options {
     pub(super) fn parse(args: &[String]) -> Result<Self, String> {
         let mut parts = PARTS.map(|(_, part)| part).to_vec();
         let (mut rounds, mut megabytes, mut seconds, mut partitions) = (3, 250, 10, 20_000);
+        let mut beside = Vec::new();
         let deployment = Deployment::parse(args, |name, value| {
             match name {
                 "--parts" => parts = choose(name, value?, &PARTS)?,
+                "--beside" => beside.push(value?.into()),
                 "--rounds" => rounds = number(name, value?)?,
                 "--megabytes" => megabytes = number(name, value?)?,
                 "--seconds" => seconds = number(name, value?)?,
@@ -72,7 +79,7 @@ impl Options {
             }
             Ok(())
         })?;
-        Ok(Self { parts, rounds, megabytes, seconds, partitions, deployment })
+        Ok(Self { parts, rounds, megabytes, seconds, partitions, beside, deployment })
     }
 
     pub(super) fn has(&self, part: Part) -> bool {

@@ -44,7 +44,7 @@ pub(crate) struct Stage {
     /// It outlasts the run, for the logs.
     pub(crate) dir: PathBuf,
     pub(crate) patience: Duration,
-    binary: PathBuf,
+    pub(crate) binary: PathBuf,
     ports: Vec<u16>,
     admins: Vec<SocketAddr>,
 }

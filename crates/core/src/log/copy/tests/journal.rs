@@ -3,7 +3,7 @@
 use super::*;
 use crate::log::{
     ClusterId, Span,
-    journal::{Draft, Entry, Event, Journal, Note, Parts, Phase},
+    journal::{Draft, Entry, Event, Journal, Manifest, Note, Parts, Phase},
     synchronous,
 };
 use std::collections::BTreeSet;
@@ -133,5 +133,43 @@ proptest! {
             note(&mut journal, Event::Abandoned);
             prop_assert_eq!(Draft::new(&journal).tails().len(), journal.tails.len());
         }
+    }
+}
+
+fn manifest(committer: i64, partitions: &[u8], offset: i64) -> std::sync::Arc<Manifest> {
+    let partitions = partitions.iter().map(|index| (key(*index), Some((100, 100)))).collect();
+    let offsets = [("group".into(), vec![(key(9), offset, String::new())])].into();
+    Manifest { committer: Some(committer), partitions, offsets, ..Manifest::default() }.into()
+}
+
+#[test]
+fn a_commit_is_withheld_until_it_has_all_markers_and_so_is_the_next_one_of_its_input() {
+    let ((mut journal, mut logs), none) = (open(), BTreeSet::new());
+    journal.transactions.clear();
+    let commits = [manifest(PRODUCER.0, &[0, 1], 5), manifest(8, &[], 6)];
+    for (index, new, expected) in [(0, &commits[..], (2, Some(100), 0)), (1, &[], (0, Some(102), 1))] {
+        logs[index].end_transaction(PRODUCER.0, None);
+        let mut draft = Draft::new(&journal);
+        pass(&mut draft, &logs);
+        draft.withhold(&journal, new, [&none; 2], 0);
+        seal(&mut journal, draft);
+        assert_eq!((journal.withheld.len(), journal.decided(&key(0)), journal.owed.len()), expected);
+    }
+}
+
+proptest! {
+    #![proptest_config(seeded())]
+
+    #[test]
+    fn manifests_merge_alike_in_any_order(drawn in proptest::collection::vec((0..3_u8, 0..9_i64, 0..3_u64), 0..8)) {
+        let changes = Vec::from_iter(drawn.into_iter().map(|(index, number, revision)| Manifest {
+            partitions: [(key(index), (number > 0).then_some((number, number)))].into(),
+            revision,
+            ..Manifest::clone(&manifest(7, &[], number))
+        }));
+        let [mut forward, mut backward] = <[Manifest; 2]>::default();
+        changes.iter().for_each(|change| forward.merge(change.clone()));
+        changes.iter().rev().chain(&changes).for_each(|change| backward.merge(change.clone()));
+        proptest::prop_assert_eq!(forward, backward);
     }
 }
