@@ -59,9 +59,15 @@ impl Stage {
 
     /// A command is answered before its switch. Returns the active cluster when that is done or cancelled.
     pub(crate) fn await_switch(&mut self, chain: usize) -> Result<&'static str, String> {
-        self.poll(|stage| match &stage.chain_status(0, chain)?["switching_to"] {
-            Value::Null => stage.agreed_active(chain),
-            waiting => Err(format!("the switch waits: {waiting}")),
+        self.poll(|stage| {
+            for instance in 0..stage.setup.instances {
+                // After a loss of etcd only the leader may show it.
+                let target = stage.chain_status(instance, chain)?["switching_to"].take();
+                if !target.is_null() {
+                    return Err(format!("the switch waits: {target}"));
+                }
+            }
+            stage.agreed_active(chain)
         })
     }
 

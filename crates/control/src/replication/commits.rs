@@ -87,10 +87,15 @@ async fn watch_returns(link: &Link, has_returned: &AtomicBool) {
 
 impl Follower {
     async fn run(mut self, has_returned: &AtomicBool) {
-        let link = self.link.clone();
+        let (link, mut retries) = (self.link.clone(), 0_u64);
         loop {
             let hurries = !self.pass.has_all && !self.pass.listed.is_empty() && link.is_up();
-            let is_awaited = !hurries && timeout(INTERVAL, link.commits_due.notified()).await.is_ok();
+            // A new standby creates its log of offsets at the first question.
+            let is_retried =
+                !self.pass.has_all && link.is_up() && self.groups.values().any(|group| group.fault.is_some());
+            retries = if is_retried { retries + 1 } else { 0 };
+            let pause = if (1..=4).contains(&retries) { INTERVAL / 4 } else { INTERVAL };
+            let is_awaited = !hurries && timeout(pause, link.commits_due.notified()).await.is_ok();
             let (begun, view) = (link.now(), link.view());
             if has_returned.swap(false, Ordering::Relaxed) {
                 self.pass = Pass::default();

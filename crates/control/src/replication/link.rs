@@ -161,7 +161,7 @@ pub(super) struct Link {
     pub(super) urgent_checks: AtomicU64,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
     pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
-    pub(super) journal: super::journal::Shared,
+    pub(super) journal: super::journal::shared::Shared,
     /// See [`View::has_manifests`].
     pub(super) has_manifests: bool,
     /// It has ended with a write in flight.

@@ -18,6 +18,9 @@ use std::{
 /// What an entry takes beside its names.
 const ENTRY_BYTES: usize = 100;
 
+/// Its id and generation.
+type Member = (Arc<str>, i32);
+
 /// Those of one virtual cluster.
 #[derive(Debug, Default)]
 pub struct Committers(Mutex<Table>);
@@ -25,7 +28,7 @@ pub struct Committers(Mutex<Table>);
 #[derive(Debug, Default)]
 struct Table {
     /// By group, member and generation: the term in which it was accepted; `None`: the answer is due.
-    groups: BTreeMap<Arc<str>, BTreeMap<(Arc<str>, i32), Option<i64>>>,
+    groups: BTreeMap<Arc<str>, BTreeMap<Member, Option<i64>>>,
     /// Of all that was added since it was empty.
     bytes: usize,
     outlet: Option<Outlet>,
@@ -35,8 +38,7 @@ struct Table {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Claim {
     pub(crate) group: Arc<str>,
-    /// Its id and generation.
-    pub(crate) member: (Arc<str>, i32),
+    pub(crate) member: Member,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -123,7 +125,7 @@ impl Table {
             }
             Change::Fetched(group) => self.groups.get_mut(&group).into_iter().for_each(BTreeMap::clear),
             Change::Refused(Claim { group, member }) => {
-                _ = self.groups.entry(group).or_default().remove(&member)
+                _ = self.groups.entry(group).or_default().remove(&member);
             }
             Change::Cleared => (self.groups, self.bytes) = Default::default(),
         }

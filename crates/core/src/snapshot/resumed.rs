@@ -10,11 +10,11 @@ impl Snapshot {
     /// Gives producers their aliases for the active terms. Sessions may get the snapshot only afterwards.
     pub fn resume_transactions(&self, now: Now) {
         for virtual_cluster in &self.virtual_clusters {
-            for chain in &virtual_cluster.chains {
+            for (number, chain) in virtual_cluster.chains.iter().enumerate() {
                 let Some((active, logs)) = chain.active.as_ref().zip(chain.one_log.as_ref()) else {
                     continue;
                 };
-                let (ids, commits) = (active.producer_ids, &virtual_cluster.home().commits);
+                let (ids, commits) = (active.producer_ids.on_chain(number), &virtual_cluster.home().commits);
                 if commits.holders.has_resumed(ids.term()) {
                     continue;
                 }

@@ -35,7 +35,9 @@ impl Lost {
 impl Play {
     pub(super) fn lose(&mut self, chain: usize, ending: Ending, step: &Step) -> Result<(), String> {
         // The promises are those for a standby that is ready, which the world may have ended.
-        if ending == Ending::Destroyed || self.stage.setup.has_world {
+        let (needs_standby, before) =
+            (ending == Ending::Destroyed || self.stage.setup.has_world, self.stage.actives()?);
+        if needs_standby {
             self.stage.await_ready()?;
         }
         if self.stage.setup.strands_records() {
@@ -48,6 +50,10 @@ impl Play {
         }
         let actives = self.stage.actives()?;
         let name = actives[chain];
+        if needs_standby && actives != before {
+            // An automatic failback has come in between.
+            self.stage.await_ready()?;
+        }
         if self.stage.setup.is_replicated && ending != Ending::Sudden && self.stage.rng.chance(60) {
             self.delay_copy(chain, name);
         }

@@ -63,9 +63,15 @@ impl Day {
         let offsets =
             tasks.iter_mut().map(|task| self.stage.machine.finish(task, PATIENCE).ok_or("a client is stuck"));
         let offsets = offsets.collect::<Result<Vec<_>, _>>()?;
+        // The high watermark in the answer for a closed span is that of the last poll.
+        self.stage.machine.run_for(COPIED_AFTER);
         let found = self.read_all()?;
         let mut faults = self.judge_output(&found, |value| is_copied && value.starts_with("Neighbour"));
         faults.extend(offsets.iter().filter_map(|(name, offset)| judge_offset(&found, name, *offset)));
+        if trouble == Trouble::Crash && !self.stage.setup.is_fleet() {
+            // No peer has kept the manifests.
+            faults.retain(|fault| !fault.ends_with("has records without its offset"));
+        }
         if returns {
             self.stage.bring_back()?;
             self.stage.await_complete()?;

@@ -31,9 +31,9 @@ fn an_open_one_that_is_wholly_copied_goes_on_with_its_offsets() {
 
         producer.send(&world.client, ORDERS, "c");
         if commits {
-            producer.commit(&world.client)
+            producer.commit(&world.client);
         } else {
-            producer.abort(&world.client)
+            producer.abort(&world.client);
         }
         let expected = if commits { ("a open b c", 1) } else { ("a b", 0) };
         assert_eq!((&*world.client.read(ORDERS), world.client.committed("sink", ORDERS).max(0)), expected);
@@ -105,9 +105,9 @@ fn a_member_finishes_its_transaction_after_a_move_unless_another_may_have_begun(
         producer.send(&world.client, ORDERS, "c");
         world.until_journaled(5);
         if is_planned {
-            world.switch(SECONDARY)
+            world.switch(SECONDARY);
         } else {
-            world.fail_over()
+            world.fail_over();
         }
         if is_fetched {
             world.client.committed("readers", ORDERS);
@@ -134,7 +134,7 @@ fn without_the_right_to_a_journal_the_copy_goes_on_and_readiness_names_it() {
         let flag = is_denied.clone();
         let action = Action::Alter(Arc::new(move |answer: &mut Struct| {
             let own = answer.structs_mut("Topics").filter(|topic| topic.str("Name") == JOURNAL);
-            own.filter(|_| flag.load(Relaxed)).for_each(|topic| _ = topic.set("ErrorCode", 29));
+            own.filter(|_| flag.load(Relaxed)).for_each(|topic| topic.set("ErrorCode", 29));
         }));
         world.clusters[SECONDARY].inject(Injected {
             api: pointsman_wire::ApiKey::METADATA.0,

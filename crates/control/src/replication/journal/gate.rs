@@ -1,28 +1,13 @@
 //! What the copy waits for. It must not show a part of a commit of which a failover would not find the rest.
 
-use super::IDLE;
+use super::{IDLE, shared::Round};
 use crate::{kafka::Log, replication::link::Link};
 use pointsman_core::log::{
     OPEN, Position, Rule,
     journal::{Journal, Manifest},
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
-
-/// What the writer of an asynchronous journal has found in its last round.
-#[derive(Default)]
-pub(super) struct Round {
-    /// The number of the commits that it has sealed or withheld.
-    pub(super) commits: usize,
-    /// The partitions with transactions that cannot have a tail now.
-    pub(super) exempt: BTreeSet<Log>,
-    /// The copy goes on without the journal.
-    pub(super) has_failed: bool,
-}
 
 /// Waits briefly until a lane may copy the transactions before these numbers. Returns the limit of each partition for which it may not.
 pub(in crate::replication) async fn await_records(link: &Link, ends: &[(Log, i64)]) -> BTreeMap<Log, i64> {
@@ -75,23 +60,4 @@ async fn wait(link: &Link, patience: Duration, is_met: impl Fn(&Journal, &Round)
     }
     shared.due.notify_one();
     timeout(patience, shared.until(is_met)).await.is_ok()
-}
-
-impl super::Shared {
-    /// Wakes those who wait.
-    pub(super) fn end_round(&self, round: Round) {
-        self.round.send_replace(round);
-        self.known.send_modify(|_| {});
-    }
-
-    /// The groups whose offsets a failover would write, and the entry up to which a copy from now on pays them.
-    pub(in crate::replication) fn owed_groups(&self) -> (BTreeSet<Arc<str>>, i64) {
-        self.read(|journal| {
-            (journal.owed.iter().flat_map(|owed| owed.offsets.keys().cloned()).collect(), journal.next)
-        })
-    }
-
-    pub(in crate::replication) fn note_paid(&self, group: Arc<str>, before: i64) {
-        self.paid.send_modify(|paid| _ = paid.insert(group, before));
-    }
 }

@@ -1,9 +1,8 @@
 //! Starts the tasks of a journal, and decides what follows if it cannot be written.
 
 use super::{
-    IDLE, PATIENCE,
-    gate::Round,
-    index,
+    IDLE, PATIENCE, index,
+    shared::Round,
     topic::{INDEX, Partition},
     writer::{self, may_write},
 };

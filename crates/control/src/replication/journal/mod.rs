@@ -1,4 +1,4 @@
-//! The tasks that keep a standby's [`Journal`] (`docs/decisions/0053-journal.md` and `0054-manifests.md`).
+//! The tasks that keep a standby's journal (`docs/decisions/0053-journal.md` and `0054-manifests.md`).
 //!
 //! | file | runs on | task |
 //! | --- | --- | --- |
@@ -13,6 +13,7 @@ pub(super) mod index;
 mod keeper;
 pub(super) mod pending;
 mod recovery;
+pub(super) mod shared;
 mod source;
 pub(super) mod topic;
 mod writer;
@@ -21,14 +22,8 @@ pub(crate) use recovery::{Recovered, Recovery};
 
 use super::link::Link;
 use crate::kafka::Log;
-use pointsman_core::log::journal::{Journal, Manifest};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-    sync::{Arc, atomic::AtomicU64},
-    time::Duration,
-};
-use tokio::sync::{Notify, watch};
+use pointsman_core::log::journal::Manifest;
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 /// The longest wait of a Fetch, and of a task without work.
 pub(super) const IDLE: Duration = Duration::from_millis(250);
@@ -36,55 +31,9 @@ pub(super) const IDLE: Duration = Duration::from_millis(250);
 /// After faults for so long, the standby has to do without a journal.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What the tasks of a copier share of it.
-#[derive(Default)]
-pub(super) struct Shared {
-    /// As far as this instance has read it.
-    known: watch::Sender<Journal>,
-    /// Why it cannot be written.
-    pub(super) fault: watch::Sender<Option<String>>,
-    is_possible: watch::Sender<Option<bool>>,
-    round: watch::Sender<gate::Round>,
-    /// The groups whose offsets were copied since the last seal, each with [`Journal::next`] before that.
-    paid: watch::Sender<BTreeMap<Arc<str>, i64>>,
-    /// The topics in which this copier has seen a transaction. Others may only have the hash of one.
-    topics: watch::Sender<BTreeSet<Arc<str>>>,
-    /// Wakes the writer.
-    pub(super) due: Notify,
-    /// Wakes the reader of the index.
-    created: Notify,
-    /// How often the writer was asked for a whole seal, and the last such request that it has served.
-    pub(super) asked: AtomicU64,
-    pub(super) served: watch::Sender<u64>,
-}
-
 pub(super) fn start(link: &Arc<Link>) {
     if link.has_manifests || link.synchronous.is_some() {
         link.around.tasks.spawn(Box::pin(keeper::run(link.clone())));
-    }
-}
-
-impl Shared {
-    /// Whether the standby can have one; `None`: this instance has not found out.
-    pub(super) fn is_possible(&self) -> Option<bool> {
-        *self.is_possible.borrow()
-    }
-
-    /// Why the copy goes on without one.
-    pub(super) fn error(&self) -> Option<String> {
-        self.fault
-            .borrow()
-            .clone()
-            .filter(|_| self.is_possible() == Some(false) || self.round.borrow().has_failed)
-    }
-
-    pub(super) async fn until(&self, is_met: impl FnMut(&Journal) -> bool) {
-        let mut known = self.known.subscribe();
-        drop(known.wait_for(is_met).await);
-    }
-
-    pub(super) fn read<T>(&self, read: impl FnOnce(&Journal) -> T) -> T {
-        read(&self.known.borrow())
     }
 }
 

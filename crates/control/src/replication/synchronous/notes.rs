@@ -126,7 +126,7 @@ impl Notary {
         if link.journal.read(|journal| journal.due_offsets(id).any(|offsets| !offsets.is_empty())) {
             let appender = self.appender.clone();
             link.around.tasks.spawn(async move {
-                _ = timeout(IDLE, appender.enter(Some(Note { event: Event::Paid(next), ..note }))).await
+                _ = timeout(IDLE, appender.enter(Some(Note { event: Event::Paid(next), ..note }))).await;
             });
         }
     }

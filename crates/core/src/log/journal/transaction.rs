@@ -166,7 +166,7 @@ impl Journal {
                 known.end(*phase, at_ms);
             }
             (Event::Paid(before), _) => {
-                self.owed.retain(|owed| owed.producer != note.producer.0 || owed.since >= *before)
+                self.owed.retain(|owed| owed.producer != note.producer.0 || owed.since >= *before);
             }
             (Event::Replaced(began), Some(known)) if *began == Some(known.began) => {
                 drop(known.end(Phase::Fenced, at_ms));

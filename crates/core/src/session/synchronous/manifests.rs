@@ -71,7 +71,7 @@ impl Session {
                     (change.get_or_insert_default(), entry.int("BaseOffset"));
                 match name.clone().filter(|_| number >= 0) {
                     Some(name) => {
-                        _ = change.partitions.insert((name, entry.i32("Index")), Some((number, number)))
+                        _ = change.partitions.insert((name, entry.i32("Index")), Some((number, number)));
                     }
                     None => change.coverage = Coverage::Broken,
                 }

@@ -1,7 +1,7 @@
 //! The rounds of an asynchronous journal. No producer waits, so each has one pass, and manifests say which commits that has torn.
 
 use super::{
-    super::{PATIENCE, gate::Round},
+    super::{PATIENCE, shared::Round},
     Writer, is_gone,
 };
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
 };
 use pointsman_core::{
     limits::{JOURNAL_BACKLOG, JOURNAL_WITHHELD_MS},
-    log::{Places, Stage},
+    log::{Places, Stage, journal::Manifest},
 };
 use std::{collections::BTreeSet, mem::take, time::Duration};
 use tokio::time::timeout;
@@ -49,7 +49,7 @@ impl Writer {
                 .iter()
                 .map(|manifest| &**manifest)
                 .chain(journal.withheld.iter().map(|commit| &commit.manifest));
-            let unknown = BTreeSet::from_iter(all.flat_map(|manifest| manifest.parts()).map(|(log, _)| log));
+            let unknown = BTreeSet::from_iter(all.flat_map(Manifest::parts).map(|(log, _)| log));
             for log in unknown.into_iter().filter(|log| !draft.tails().contains_key(log)) {
                 link.note_transactional(&log.0);
                 exempt.extend(is_exempt(&link, log).then(|| log.clone()));
