@@ -197,7 +197,9 @@ fn a_commit_is_in_doubt_on_all_instances_once_it_has_left() {
     let mut fleet = Fleet::new();
     fleet.batch(0, 0);
     assert!(!fleet.instances[1].commits.may_have_committed(P));
-    for step in [|holders, producer| holders.committing(producer, Default::default()), Holders::ended] {
+    for step in
+        [|holders: &Holders, producer| holders.committing(producer, Default::default()), Holders::ended]
+    {
         fleet.request(0, |holders, _| step(holders, P));
         assert!(fleet.instances[1].commits.may_have_committed(P));
     }
