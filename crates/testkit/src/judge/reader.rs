@@ -247,7 +247,15 @@ impl<'a> Replay<'a> {
             }
             let is_part = write.transaction.is_some_and(|number| begun.contains(&number));
             let is_lost = self.evidence.outages.iter().any(|outage| {
-                outage.has_destroyed(write) && (!is_part || outage.promise.allows(Effect::HalfTransaction))
+                // What the lost cluster has shown says nothing of the standby.
+                let is_kept = |part: &&Write| {
+                    part.transaction == write.transaction
+                        && self.seen[&*part.id].at > outage.time.start + self.evidence.day.delay
+                };
+                outage.has_destroyed(write)
+                    && (!is_part
+                        || outage.promise.allows(Effect::HalfTransaction)
+                        || !read.iter().any(is_kept))
             });
             if let Some(at) = write.acknowledged() {
                 let kind = if is_lost { Kind::Lost } else { Kind::Unconsumed };

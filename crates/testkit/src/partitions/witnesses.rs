@@ -131,7 +131,8 @@ impl Witnesses {
         }
         // No log says which cluster has acknowledged such a record. The last reader still needs it.
         acks.retain(|ack| !self.is_replayed || ack.clusters.len() < 2);
-        judge::judge(&mut acks, has_exact_times).map(|changes| (acks.len(), changes))
+        // A held acknowledgement leaves after a switch if the new cluster has its record.
+        judge::judge(&mut acks, has_exact_times && !self.is_replayed).map(|changes| (acks.len(), changes))
     }
 
     /// Ends the witnesses, reads the topic as an application, and asks the judge of a day.

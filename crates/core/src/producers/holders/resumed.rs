@@ -66,6 +66,13 @@ impl Holders {
         holder.and_then(|holder| holder.begun.get(partition).copied()).or(replayed).unwrap_or(0)
     }
 
+    /// A term in which a producer has an alias.
+    pub(crate) fn replayed_in(&self, client: Identity) -> Option<i64> {
+        let has =
+            |aliases: &Aliases| aliases.get(&client.id).is_some_and(|(epoch, _)| *epoch == client.epoch);
+        self.table().aliases.iter().find(|(_, aliases)| has(aliases)).map(|(term, _)| *term)
+    }
+
     /// Whether [`Self::resume`] was called for this term.
     pub(crate) fn has_resumed(&self, term: i64) -> bool {
         self.table().aliases.contains_key(&term)

@@ -33,6 +33,13 @@ const OPERATION_NOT_ATTEMPTED: i16 = 55;
 const ADDED_BY_CLIENTS: i16 = 3;
 
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
+    match unknown::replayed_on(asked, producer(&request)) {
+        Some(chain) => unknown::if_open(asked, chain, request, route),
+        None => route(asked, request),
+    }
+}
+
+fn route(asked: &Asked, request: Struct) -> Next {
     let (producer, holders) = (producer(&request), &asked.virtual_cluster.home().commits.holders);
     // With any request that a coordinator accepts, such a producer would take the transactional id back.
     let is_replaced = producer.id >= 0 && holders.is_replaced(producer);

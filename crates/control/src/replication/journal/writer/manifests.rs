@@ -28,7 +28,12 @@ impl Writer {
             draft.settle(i64::MAX);
             self.trim = None;
         }
+        let before = draft.tails().len();
         self.begin_tails(&mut draft).await;
+        if draft.tails().len() > before {
+            // Nothing owes the offsets of the commits that have not waited for these tails.
+            link.commits_due.notify_one();
+        }
         self.trim(&mut draft);
         // After a failure no lane waits for it.
         let unread =

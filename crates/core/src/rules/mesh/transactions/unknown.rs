@@ -1,6 +1,7 @@
 //! Transactional producers that Pointsman does not know, as after a restart. None may get the outcome of another transaction.
 //!
-//! A restart forgets on which chain a transaction is open. Only the *origin*, the chain that gave a producer its id, can judge that id then.
+//! A restart forgets on which chain a transaction is open. Only the *origin*, the chain that gave a producer its id, can judge that id then,
+//! and a chain that has replayed its transaction.
 
 use super::{abort_deferred, existing, fenced};
 use crate::{
@@ -40,6 +41,40 @@ pub(super) fn begin(asked: &Asked, producer: Identity, request: &Struct) -> Opti
         // Even if the origin is down: a transaction that stayed open there would become a part of the next one.
         origin.map(|chain| abort_deferred(asked, chain, request.clone()))
     }
+}
+
+/// For a request without a topic: the chain whose stored replay has this producer.
+pub(super) fn replayed_on(asked: &Asked, producer: Identity) -> Option<ChainIndex> {
+    let holders = &asked.virtual_cluster.home().commits.holders;
+    let is_concerned =
+        matches!(asked.key, ApiKey::END_TXN | ApiKey::ADD_OFFSETS_TO_TXN) && !holders.knows(producer);
+    existing(asked, holders.replayed_in(producer).filter(|_| is_concerned)?)
+}
+
+/// Gives it to that chain if a transaction is open there, which would otherwise become a part of the next one.
+pub(super) fn if_open(
+    asked: &Asked,
+    chain: ChainIndex,
+    request: Struct,
+    otherwise: fn(&Asked, Struct) -> Next,
+) -> Next {
+    let describe = describe(asked, chain, &request);
+    // With version 2 an epoch has only one transaction.
+    if describe.version < 0 || (asked.key == ApiKey::END_TXN && asked.version >= END_GIVES_ID) {
+        return Next::Pass(chain);
+    }
+    let asked = asked.clone();
+    let then = move |answers: Answers| match answers.iter().flatten().find_map(state) {
+        Some(found) if found.str("TransactionState") == "Ongoing" => forward(asked.call(chain, request)),
+        Some(found) if transactions::settles(found.i16("ErrorCode")) => {
+            match otherwise(&asked, request.clone()) {
+                Next::Pass(other) => forward(asked.call(other, request)),
+                next => next,
+            }
+        }
+        _ => Next::Answer(unavailable()),
+    };
+    Next::Ask(vec![describe], Then::new(then))
 }
 
 /// The transaction may be on another chain. Before transaction version 2 the origin would take its commit for a retry of the last one that it
