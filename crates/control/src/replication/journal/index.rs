@@ -25,13 +25,13 @@ pub(in crate::replication) struct Appender(mpsc::UnboundedSender<Waiting>);
 type Waiting = (Option<Note>, oneshot::Sender<()>);
 
 pub(super) async fn follow(link: Arc<Link>) {
-    let (mut index, mut pause) = (Partition::new(&link, INDEX), RETRY / 5);
+    let (mut index, mut pause) = (Partition::new(&link, INDEX), RETRY / 10);
     loop {
         let Err(fault) = read(&link, &mut index).await;
         tracing::debug!(?fault, "the journal is read again");
-        let _ = timeout(pause, link.journal.created.notified()).await;
         let is_urgent = !link.has_manifests || link.journal.read(|journal| journal.next > 0);
         pause = (pause * 2).min(if is_urgent { IDLE } else { RETRY_STOPPED });
+        let _ = timeout(pause, link.journal.created.notified()).await;
     }
 }
 
