@@ -313,7 +313,9 @@ impl World {
 #[test]
 #[ignore = "needs minutes"]
 fn a_transaction_of_a_gigabyte_takes_little_memory() {
-    let world = world();
+    let world = World::with(2, |spec| pointsman_sandbox::ClusterSpec { partition_bytes: 2 << 30, ..spec })
+        .journaled()
+        .start();
     let producer = world.open_large(2_000);
 
     world.fail_over();
