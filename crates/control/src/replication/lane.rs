@@ -131,6 +131,8 @@ struct Lane {
     idle_due: Now,
     /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
     checked: (([u64; 2], u64), Now),
+    /// The logs at that check. A migration closes a place without a change of any topology.
+    published: std::sync::Weak<pointsman_core::snapshot::OneLog>,
 }
 
 impl Lanes {
@@ -159,6 +161,7 @@ impl Lanes {
                 idle_compared: 0,
                 idle_due: Now::ZERO,
                 checked: Default::default(),
+                published: Default::default(),
             };
             link.around.tasks.spawn(Box::pin(lane.run(added)));
             sender
@@ -356,7 +359,10 @@ impl Lane {
         let (link, holder) = (&self.link, &self.source.side);
         let own = link.around.transactional.revision() + link.urgent_checks.load(Ordering::Relaxed);
         let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
-        if revisions == self.checked.0 && link.now() < self.checked.1 && holder.id == link.source.id {
+        let published = Arc::downgrade(&link.around.view.borrow().published);
+        let is_same = revisions == self.checked.0 && published.ptr_eq(&self.published);
+        self.published = published;
+        if is_same && link.now() < self.checked.1 && holder.id == link.source.id {
             return;
         }
         let checks_idle = revisions != self.checked.0 || link.now() >= self.idle_due;
