@@ -57,7 +57,7 @@ impl Signals {
         match signal {
             Signal::BrokerFailed { .. } => size,
             // Requests wait for what the control plane does about these.
-            Signal::TopologyStale { .. } | Signal::GroupBlocked { .. } => size.div_ceil(2),
+            Signal::TopologyStale { .. } | Signal::GroupBlocked { .. } | Signal::Renewed => size.div_ceil(2),
             // These are only logged.
             Signal::ProducerIdTooLarge { .. }
             | Signal::PositionsMoved { .. }

@@ -94,6 +94,7 @@ impl Chain {
             ChainLogs::new(saved, machine.active(), &clusters, now)
         });
         let mut handover = Handover::new(state);
+        state.inspect(|state| handover.commits.holders.restore_renewals(&state.failover.renewals));
         if let Some(state) = state.filter(|_| one_log.is_some()) {
             handover.members = Arc::new(Members::restore(&state.stale_members, now));
             handover.members.restore_placeholders(&state.failover.placeholders);
@@ -381,7 +382,10 @@ impl Chain {
     pub(crate) fn has_news(&self, now: Now) -> bool {
         let new_groups = self.stores_groups() && self.handover.has_new_groups(now);
         let new_members = now >= self.refreshed + MEMBERS_INTERVAL && self.handover.members.has_news();
-        new_groups || new_members || self.one_log.as_ref().is_some_and(|logs| logs.has_news(now))
+        new_groups
+            || new_members
+            || self.handover.commits.holders.has_unsaved_renewals()
+            || self.one_log.as_ref().is_some_and(|logs| logs.has_news(now))
     }
 
     pub(crate) fn state(&self) -> ChainState {
@@ -392,6 +396,7 @@ impl Chain {
         });
         let mut failover = self.machine.saved();
         failover.placeholders = self.handover.members.saved_placeholders();
+        failover.renewals = self.handover.commits.holders.saved_renewals();
         ChainState {
             failover,
             switches_total: self.switches_total,

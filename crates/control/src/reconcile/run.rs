@@ -217,6 +217,8 @@ impl Reconciler {
                     cluster.refresher.look_up(topics);
                 }
             }
+            // The round that follows stores it.
+            Signal::Renewed => {}
             Signal::GroupBlocked { cluster } => self.on_group_blocked(cluster, now),
             Signal::ProducerIdTooLarge { cluster, id } => {
                 tracing::error!(

@@ -34,7 +34,7 @@ mod tests;
 
 pub use command::{Command, Refusal};
 pub use policy::Unready;
-pub use saved::{Phases, Placeholder, Saved, SavedPlaceholders};
+pub use saved::{Phases, Placeholder, Saved, SavedPlaceholders, SavedRenewal};
 pub use switch::{Reason, Switch};
 pub use switch_points::{
     SwitchPoint,

@@ -31,6 +31,22 @@ pub struct Saved {
     /// Those of the last planned switch, while they are in their groups. The machine does not use them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub placeholders: SavedPlaceholders,
+    /// Only of a single instance. The machine does not use them either.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub renewals: Vec<SavedRenewal>,
+}
+
+/// How the cluster of one term knows a transactional producer of another.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct SavedRenewal {
+    /// As it stands in producer ids.
+    pub term: i64,
+    /// The id and epoch that the client has.
+    pub client: (i64, i16),
+    /// Those on the cluster.
+    pub producer: (i64, i16),
+    /// By partition: the client's sequence number that is 0 there.
+    pub begun: Vec<((Arc<str>, i32), i32)>,
 }
 
 /// A member without topics, in one generation of its group.

@@ -30,3 +30,6 @@ pub const LOCKSTEP_BEAT: Duration = Duration::from_millis(400);
 pub const LOCKSTEP_MESSAGE: usize = 1 << 20;
 /// Partitions in one update: at most 400 bytes each, so 4 MB.
 pub const LOCKSTEP_PARTITIONS: usize = 10_000;
+
+/// Renewed producers and their partitions that a single instance stores: some 40 bytes each, so 200 KB of its state.
+pub const SAVED_RENEWALS: usize = 5_000;

@@ -6,6 +6,8 @@ use std::{net::IpAddr, sync::Arc};
 /// A passive observation of real traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Signal {
+    /// A transaction relies on a renewal that the stored state lacks.
+    Renewed,
     /// A connection to a broker failed: probe the whole cluster now.
     BrokerFailed {
         /// Name of the cluster.

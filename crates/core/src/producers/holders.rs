@@ -13,6 +13,7 @@ mod interrupted;
 mod manifests;
 mod renewal;
 mod resumed;
+mod saved;
 mod sharing;
 mod topic_usage;
 
@@ -50,6 +51,8 @@ pub struct Holders {
     table: Mutex<Table>,
     /// False only while no topics are leaving and no producer has moved. It changes under the lock, and is read without it.
     is_migrating: AtomicBool,
+    /// A renewal has changed since the state was stored.
+    has_news: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +66,8 @@ struct Table {
     bytes: usize,
     /// For the present term of each chain.
     aliases: BTreeMap<i64, resumed::Aliases>,
+    /// Those of former processes, until their terms end.
+    restored: Vec<crate::failover::SavedRenewal>,
     /// The chains on which all instances have `copy.journal`, and whether they have manifests.
     journaled: BTreeMap<usize, bool>,
     ledger: manifests::Ledger,

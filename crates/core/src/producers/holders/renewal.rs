@@ -21,6 +21,7 @@ impl Holders {
             let freed = holder.set_renewal(here.map_or(Renewal::None, |here| Renewal::Done(term, here)));
             table.bytes -= freed;
         }
+        here.inspect(|_| self.note_renewal(&table, term));
         table.announce(producer.id);
     }
 
@@ -61,6 +62,9 @@ impl Holders {
         let more = holder.begun.len() - before;
         table.bytes += PARTITION * more;
         if more > 0 {
+            if begun != 0 || replayed.is_some() {
+                self.note_renewal(&table, term);
+            }
             table.announce_with(producer.id, &[((topic.clone(), partition), begun)], &[]);
         }
         Some((here, sequence.wrapping_sub(begun) & i32::MAX))

@@ -90,6 +90,19 @@ impl Holders {
             aliases.insert(client.0, (client.1, alias));
             table.move_open(client.into(), (term, renewal), now);
         }
+        table.restored.retain(|saved| {
+            saved.term == term || ProducerIds::chain_of(saved.term) != ProducerIds::chain_of(term)
+        });
+        for saved in table.restored.iter().filter(|saved| saved.term == term) {
+            let replayed =
+                aliases.remove(&saved.client.0).filter(|(_, alias)| alias.producer == saved.producer);
+            let mut begun = BTreeMap::from_iter(replayed.into_iter().flat_map(|(_, alias)| alias.begun));
+            begun.extend(saved.begun.clone());
+            aliases.insert(
+                saved.client.0,
+                (saved.client.1, Alias { producer: saved.producer, begun: Vec::from_iter(begun) }),
+            );
+        }
         table.aliases.retain(|known, _| ProducerIds::chain_of(*known) != ProducerIds::chain_of(term));
         table.aliases.insert(term, aliases);
     }

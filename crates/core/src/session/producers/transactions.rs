@@ -250,6 +250,7 @@ impl Session {
         }
         match commits.holders.next(producer, ids.term(), foreign, begins, now) {
             Next::Pass => {
+                out.signals.extend(commits.holders.has_unsaved_renewals().then_some(Signal::Renewed));
                 if self.client.is_branch && begins {
                     self.note_transaction_topic(id, producer.id);
                 }
