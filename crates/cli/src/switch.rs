@@ -44,7 +44,8 @@ pub(crate) fn run(args: &SwitchArgs) -> Result<String, Error> {
     list(&decided["warnings"]).iter().for_each(|warning| eprintln!("pointsman: {}", text(warning)));
     if decided["to"].is_null() {
         let active = decided["from"].as_str().unwrap_or("no cluster");
-        return Ok(format!("{name}: automatic again; {active} is active"));
+        let what = if args.force { "all topics are served" } else { "automatic again" };
+        return Ok(format!("{name}: {what}; {active} is active"));
     }
     loop {
         let seen = server.get("/v1/status").map(|body| outcome(&body, name, &decided, begun));

@@ -107,6 +107,7 @@ fn cluster(name: &str, brokers: Vec<BrokerStatus>) -> ClusterStatus {
     let healthy = brokers.iter().filter(|b| b.state == "healthy").count();
     let notes = vec!["the metadata quorum cannot be asked with these credentials".into()];
     ClusterStatus {
+        unavailable: Vec::new(),
         name: name.into(),
         quorum: healthy > 0,
         healthy,
@@ -263,6 +264,8 @@ fn one_log_status(stranded: &Stranded) -> OneLogStatus {
         }],
         standbys: vec![standby()],
         synchronous: Some(Protection {
+            unprotected_topics: Vec::new(),
+            waiting_topics: Vec::new(),
             standbys: vec![SyncStandby {
                 cluster: "primary".into(),
                 in_sync: false,

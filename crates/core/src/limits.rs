@@ -19,6 +19,7 @@
 //! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 
 mod admission;
+mod availability;
 mod console;
 mod http;
 mod migration;
@@ -33,6 +34,7 @@ mod tables;
 
 pub use self::http::*;
 pub use admission::*;
+pub use availability::*;
 pub use console::*;
 pub use migration::*;
 pub use peers::*;
@@ -221,9 +223,6 @@ pub const LEAVE_OUT_AFTER: Duration = Duration::from_secs(10);
 pub const STANDBY_WAIT: Duration = Duration::from_millis(1_500);
 /// How long it waits there if the request fails without the answer: brokers give a commit up after 5 s (`offsets.commit.timeout.ms`).
 pub const STANDBY_TIMEOUT: Duration = Duration::from_secs(6);
-/// A standby with quorum is left out when groups have waited for it for so long. Kafka replaces a hung coordinator after 9 s
-/// (`broker.session.timeout.ms`), and the new one has to load its groups.
-pub const GROUPS_BLOCKED: Duration = Duration::from_secs(20);
 /// How often between two switches a topic gets spans for records that appear on a standby. Each time takes two of [`LOG_SPANS`].
 pub const LATE_ROUNDS: u8 = 3;
 /// With `replication: mirrormaker2`, offsets of one partition that may lack on the target when `catch_up` ends. Markers of transactions

@@ -15,6 +15,7 @@ mod paused;
 mod permit;
 mod records;
 mod requests;
+mod silence;
 
 use crate::{
     dial,
@@ -73,6 +74,10 @@ pub(crate) struct Connection {
     produces_end: u64,
     /// The period of the instance's permit in which the current round began.
     period: u64,
+    /// [`Permit::losses`](pointsman_core::fleet::Permit::losses) when it was accepted.
+    losses: u64,
+    /// When it next looks for a Produce without an answer. So no request sets a timer of its own.
+    silence_at: Now,
     /// What peers must know before anything is sent.
     wait: lockstep::Wait,
     input: BytesMut,
@@ -126,6 +131,8 @@ impl Connection {
     ) -> Self {
         let now = shared.now();
         Self {
+            losses: shared.permit.as_ref().map_or(0, |permit| permit.0.losses()),
+            silence_at: Now::MAX,
             shared,
             worker,
             client,
@@ -314,7 +321,7 @@ impl Connection {
 
     /// Whether a deadline has passed. If not, the task is woken at the next one.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
-        let due = self.deadline();
+        let due = self.deadline().min(self.check_silence());
         let is_due = self.timer.poll(due, self.now, &self.shared, cx);
         if is_due {
             self.now = self.shared.now();

@@ -86,8 +86,7 @@ fn name_brokers(cluster: &mut Cluster, topology: &Topology) {
     cluster.servers =
         topology.brokers.values().take(MOST.into()).map(|broker| broker.address.clone()).collect();
     cluster.servers.dedup();
-    cluster.health =
-        (cluster.servers.len() == 2).then_some("{ quorum: 1 }   # so that one of the two can restart");
+    cluster.needs_one_broker = cluster.servers.len() == 2;
 }
 
 /// The first of so many free ports in a row. A broker on this machine may have the usual ones.

@@ -24,7 +24,8 @@ pub(super) struct Cluster {
     pub(super) servers: Vec<Address>,
     pub(super) tls: Option<Mapping>,
     pub(super) sasl: Option<Mapping>,
-    pub(super) health: Option<&'static str>,
+    /// With two brokers a majority would let neither restart.
+    pub(super) needs_one_broker: bool,
 }
 
 /// A YAML mapping. Its values are YAML already.
@@ -63,6 +64,10 @@ impl Draft<'_> {
                 "replication",
                 "asynchronous   # copies topics, records and commits to the standby".to_owned(),
             )
+            .with(
+                "failover",
+                "{ unavailable_after: 20s }   # also leaves a cluster that fails in part".to_owned(),
+            )
             .with("copy", (!self.excluded.is_empty()).then_some(copy))
             .with("tls", tls.map(|(cert, key)| format!("{{ cert_file: {cert}, key_file: {key} }}")))
             .with(
@@ -96,9 +101,15 @@ impl Draft<'_> {
 
 impl Cluster {
     fn text(&self) -> String {
+        let quorum = if self.needs_one_broker { ", quorum: 1" } else { "" };
         let keys = Mapping::default()
             .with("bootstrap_servers", list(&self.servers))
-            .with("health", self.health.map(str::to_owned))
+            .with(
+                "health",
+                format!(
+                    "{{ unhealthy_after: 32, edge_interval: 250ms{quorum} }}   # waits out a stall of 9 s"
+                ),
+            )
             .with("tls", self.tls.as_ref().map(ToString::to_string))
             .with("sasl", self.sasl.as_ref().map(ToString::to_string));
         format!("  {}:\n{}", self.name, keys.lines("    "))

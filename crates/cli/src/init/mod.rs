@@ -96,7 +96,7 @@ fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<Fil
             Access::new(properties, &source).map_err(|why| named(file, why))
         });
         let Access { tls, sasl, files } = access.transpose()?.unwrap_or_default();
-        clusters.push(Cluster { name, servers: servers.clone(), tls, sasl, health: None });
+        clusters.push(Cluster { name, servers: servers.clone(), tls, sasl, needs_one_broker: false });
         all.extend(files);
     }
     let interface = if args.advertise.is_some() { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };

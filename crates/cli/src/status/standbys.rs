@@ -41,6 +41,19 @@ pub(super) fn render_protection(of: &Value, now_ms: u64, table: &mut Table) {
             Colour::Warn,
         ));
     }
+    for topic in list(&of["unprotected_topics"]) {
+        table.push(Line::new(
+            format!("    topic {} is not in sync; a failover serves the others", text(topic)),
+            Colour::Warn,
+        ));
+    }
+    for topic in list(&of["waiting_topics"]) {
+        let remedy = "a switch to the active one with --force gives up its uncopied records";
+        table.push(Line::new(
+            format!("    topic {} waits for its cluster; {remedy}", text(topic)),
+            Colour::Bad,
+        ));
+    }
     for what in list(&of["not_covered"]) {
         table.push(Line::new(format!("    not covered: {}", text(what)), Colour::Plain));
     }

@@ -55,10 +55,14 @@ function* find(status) {
     }
     for (const fault of [owner.acls?.fault, owner.token_keys?.fault]) if (fault) yield ["warn", `${owner.name}: ${fault}`];
   }
-  for (const { name, quorum, healthy, needed, brokers } of status.clusters) {
+  for (const { name, quorum, healthy, needed, brokers, unavailable } of status.clusters) {
     const health = `${healthy} of ${brokers.length} brokers are healthy, ${needed} needed`;
     if (!quorum) yield ["bad", `${name} has no quorum: ${health}`];
     else if (healthy < brokers.length) yield ["warn", `${name}: ${health}`];
+    for (const some of unavailable) {
+      const cause = some.cause.replaceAll("_", " ");
+      yield [some.in_use ? "bad" : "warn", `${name} has unavailable ${some.kind}s: ${some.count} ${cause}, ${some.in_use} in use`];
+    }
   }
   for (const { file, note, expires_at_ms } of status.certificates) {
     if (note) yield [expires_at_ms < Date.now() ? "bad" : "warn", `${file.split("/").pop()} ${note}`, href("configuration")];

@@ -66,6 +66,8 @@ export function protection({ one_log }) {
 /** @param {import("./chain.js").NamedChain} of @param {string} page @returns {Generator<import("./problems.js").Problem>} */
 export function* protectionProblems({ chain, label }, page) {
   const synchronous = chain.one_log?.synchronous;
+  const waiting = synchronous?.waiting_topics ?? [];
+  if (waiting.length) yield ["bad", `Topics of ${label} wait for their cluster: ${waiting.slice(0, 10).join(", ")}`, page];
   if (!synchronous || synchronous.protected) return;
   if (synchronous.standbys.some((standby) => standby.in_sync)) {
     yield ["bad", `Not all topics of ${label} are protected`, page];

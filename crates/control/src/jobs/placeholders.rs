@@ -36,6 +36,8 @@ const DEFAULT_DELAY: Duration = Duration::from_secs(3);
 /// No placeholder stays longer, whatever its broker does.
 const LIFE: Duration = Duration::from_secs(120);
 const HEARTBEAT: Duration = Duration::from_millis(100);
+/// The generations that are tried. With more, commits wait for the end of the delay.
+const GENERATIONS: i32 = 1_000;
 /// Their members read while they join.
 const COOPERATIVE: [&str; 2] = ["cooperative-sticky", "stream"];
 
@@ -192,8 +194,38 @@ impl Placeholders {
         if !is_wanted || task.ended.is_cancelled() {
             return Ok(None);
         }
-        let own = target.admin().join_alone(&group).await?;
-        Ok(own.map(|own| (own, Moving { source: Some(source), group: Some(group) })))
+        let mut admin = target.admin();
+        let own = tokio::select! {
+        biased;
+        own = admin.join_alone(&group) => own,
+        never = async { drop(Box::pin(self.name_early(&group.id)).await); std::future::pending().await } => never,
+        };
+        if !matches!(own, Ok(Some(_))) {
+            self.members.set_placeholder(&self.target.name, &group.id, None);
+        }
+        Ok(own?.map(|own| (own, Moving { source: Some(source), group: Some(group) })))
+    }
+
+    /// Finds the name under which commits pass while a placeholder waits for its first round. No request returns the generation of a group,
+    /// but a heartbeat says whether it has the right one.
+    async fn name_early(&self, group: &str) -> Result<(), CallError> {
+        let mut target = self.brokers(&self.target).coordinator(group, None).await?;
+        let member = loop {
+            match target.describe().await?.members.into_iter().find(Member::is_placeholder) {
+                Some(member) => break member.id,
+                None => sleep(HEARTBEAT / 10).await,
+            }
+        };
+        for generation in 0..GENERATIONS {
+            let own = Placeholder { member: member.clone(), generation };
+            if target.admin().heartbeat(group, &own).await?
+                == pointsman_core::support::error::REBALANCE_IN_PROGRESS
+            {
+                self.members.set_placeholder(&self.target.name, group, Some(own));
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Returns when all members have followed, or none will. Each gives up its partitions before it joins, and gets none while this waits.

@@ -91,10 +91,6 @@ impl CopyFindings {
             let names: Vec<&str> = topics.iter().copied().filter(|topic| applies(topic)).collect();
             (!names.is_empty()).then(|| format!("{what}: {}", rights::listed(&names)))
         };
-        let what = "topics with LogAppendTime are not copied; set message.timestamp.type to CreateTime, or exclude them";
-        self.faults.extend(named(what, &|topic| {
-            first.setting(topic, "message.timestamp.type") == Some("LogAppendTime")
-        }));
         let what = format!("a batch above {COPY_PLAIN_BATCH} bytes can stop a copy; lower {SIZE} of");
         self.notes.extend(named(&what, &|topic| first.number(topic, SIZE) > Some(COPY_PLAIN_BATCH)));
         for standby in standbys {

@@ -4,6 +4,7 @@
 //! bounded number of values: names in the configuration, addresses of brokers, API names and close reasons.
 
 mod apis;
+mod availability;
 mod chains;
 mod fleet;
 mod lags;
@@ -148,6 +149,8 @@ pub const FAMILIES: &[Family] = &[
             clusters(i, p, |c| flag(c.quorum));
         },
     ),
+    availability::ALL,
+    availability::IN_USE,
     family("pointsman_cluster_healthy_brokers", "gauge", "Healthy brokers of the cluster.", |i, p| {
         clusters(i, p, |c| count(c.healthy));
     }),
@@ -316,6 +319,8 @@ pub const FAMILIES: &[Family] = &[
     replication::STOPPED_PARTITIONS,
     replication::READY,
     replication::PROTECTED,
+    replication::UNPROTECTED_TOPICS,
+    replication::WAITING_TOPICS,
     replication::PROTECTION_CHANGED,
     replication::IN_SYNC,
     replication::WAITS,

@@ -91,6 +91,18 @@ pub(super) const PROTECTED: Family = family(
     "1 if a chain with synchronous replication has a standby in sync that needs no operator.",
     |i, p| protection(i, p, |of| flag(of.protected)),
 );
+pub(super) const UNPROTECTED_TOPICS: Family = family(
+    "pointsman_replication_unprotected_topics",
+    "gauge",
+    "Synchronous topics that the standby in sync may lack records of.",
+    |i, p| protection(i, p, |chain| super::count(chain.unprotected_topics.len())),
+);
+pub(super) const WAITING_TOPICS: Family = family(
+    "pointsman_replication_waiting_topics",
+    "gauge",
+    "Topics that are not served after a failover, until their cluster returns.",
+    |i, p| protection(i, p, |chain| super::count(chain.waiting_topics.len())),
+);
 pub(super) const PROTECTION_CHANGED: Family = family(
     "pointsman_replication_protection_timestamp_seconds",
     "gauge",

@@ -4,9 +4,9 @@ use super::{
     coordinators,
     inspect::Seen,
     kinds::{
-        APPEND_TIME, COPIER_RIGHTS, COPY_INCOMPLETE, FEW_REPLICAS, HARMFUL_SETTINGS, HIDDEN_SETTINGS,
-        INHERITED_DEFAULTS, LEADERLESS, NOT_VISIBLE, PRODUCE, RENAMED, RIGHTS, SAME_CLUSTER, SETTINGS,
-        TOPICS, UNEXPLAINED_OVERRIDES, UNUSED_TOPICS, WITHHELD_SETTINGS,
+        COPIER_RIGHTS, COPY_INCOMPLETE, FEW_REPLICAS, HARMFUL_SETTINGS, HIDDEN_SETTINGS, INHERITED_DEFAULTS,
+        LEADERLESS, NOT_VISIBLE, PRODUCE, RENAMED, RIGHTS, SAME_CLUSTER, SETTINGS, TOPICS,
+        UNEXPLAINED_OVERRIDES, UNUSED_TOPICS, WITHHELD_SETTINGS,
     },
     scope::{Member, Memory, Scope},
 };
@@ -121,7 +121,7 @@ impl Pair<'_> {
                 SAME_CLUSTER.found(to, &format!("{to} and {from} are one cluster: both have the id {id}")),
             ];
         }
-        let pairs = [self.differences(), self.partitions(), self.copies(), self.topic_rights()];
+        let pairs = [self.differences(), self.partitions(), [self.copies(), None], self.topic_rights()];
         pairs
             .into_iter()
             .flatten()
@@ -212,7 +212,7 @@ impl Pair<'_> {
     }
 
     /// What the copier's own report cannot show yet, because that rests on the last poll of the topics.
-    fn copies(&self) -> [Option<Finding>; 2] {
+    fn copies(&self) -> Option<Finding> {
         let (name, [active, standby]) = (self.standby.name(), self.topologies());
         let copied = || active.topics.keys().filter(|topic| self.scope.copies(topic));
         let count = |of: &Topology, topic: &str| of.topics.get(topic).map(|of| of.partitions.len());
@@ -229,16 +229,7 @@ impl Pair<'_> {
             }
             lacking.extend(unseen);
         }
-        let stamped = copied()
-            .filter(|topic| self.active.setting(topic, "message.timestamp.type") == Some("LogAppendTime"));
-        [
-            COPY_INCOMPLETE.naming(
-                name,
-                &format!("topics or partitions have no copy on {name} yet"),
-                lacking,
-            ),
-            APPEND_TIME.naming(name, "topics have LogAppendTime", stamped),
-        ]
+        COPY_INCOMPLETE.naming(name, &format!("topics or partitions have no copy on {name} yet"), lacking)
     }
 
     fn topic_rights(&self) -> [Option<Finding>; 2] {

@@ -228,11 +228,29 @@ pub(super) const NOT_IN_SYNC: Kind = Kind {
     consequence: "It takes over only by force or with unclean_failover, and can lack acknowledged records.",
     remedy: "Repair what the reason names; the standby then returns by itself.",
 };
-pub(super) const APPEND_TIME: Kind = Kind {
+pub(super) const UNPROTECTED: Kind = Kind {
     check: "copy",
     severity: Blocker,
-    consequence: "They get no copy, so their records are unreadable during an outage.",
-    remedy: "Set message.timestamp.type to CreateTime, or add them to copy.exclude.",
+    consequence: "After a failover they are not served until their cluster returns. The other topics are.",
+    remedy: "Repair what pointsman replication status names for them, or add them to copy.exclude.",
+};
+pub(super) const UNAVAILABLE: Kind = Kind {
+    check: "brokers",
+    severity: Warning,
+    consequence: "Clients could not work on them after a failover.",
+    remedy: "Bring their brokers back, or reassign them.",
+};
+pub(super) const QUORUM_ONLY: Kind = Kind {
+    check: "standby",
+    severity: Warning,
+    consequence: "Clients stay on a cluster that has quorum, even if some of their partitions take no write.",
+    remedy: "Set failover.unavailable_after to 20s, and reload.",
+};
+pub(super) const HASTY: Kind = Kind {
+    check: "standby",
+    severity: Warning,
+    consequence: "A pause that Kafka alone would outlast makes records come late and out of order.",
+    remedy: "Give each cluster health: { unhealthy_after: 32, edge_interval: 250ms }, and reload.",
 };
 pub(super) const RENAMED: Kind = Kind {
     check: "copy",

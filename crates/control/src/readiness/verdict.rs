@@ -4,8 +4,8 @@ use super::{
     copy,
     coverage::NEVER_COPIED,
     kinds::{
-        BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE, PANIC,
-        PENDING, SWITCH, TABLES, UNHEALTHY,
+        BAD_CERTIFICATE, CREDENTIALS, HASTY, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE,
+        PANIC, PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED,
     },
     schedule::{self, Round},
     store,
@@ -38,6 +38,10 @@ pub(crate) struct ChainEvidence {
     pub(crate) id: ChainId,
     pub(crate) replication: Replication,
     pub(crate) is_automatic: bool,
+    /// It is replicated, and has no `failover.unavailable_after`.
+    pub(crate) counts_only_quorum: bool,
+    /// If a failover can leave records behind: the stall of its active cluster that causes one.
+    pub(crate) patience: Option<Duration>,
     pub(crate) is_passthrough: bool,
     /// Whether its active cluster has topics of applications. Otherwise no end offsets are polled.
     pub(crate) has_topics: bool,
@@ -126,6 +130,7 @@ impl Judged<'_> {
         found
             .extend(self.all.has_panicked.then(|| PANIC.found(None, "a task of this instance has panicked")));
         found.extend((!self.own.is_automatic).then(|| MANUAL.found(None, "automatic failover is off")));
+        found.extend(self.advice());
         found.extend(self.standbys().flat_map(|standby| self.of_standby(standby)));
         found.extend(self.status.certificates.iter().filter_map(|of| self.of_certificate(of)));
         found.extend(self.tables().into_iter().chain(self.stale_offsets()));
@@ -137,6 +142,18 @@ impl Judged<'_> {
         found
     }
 
+    fn advice(&self) -> impl Iterator<Item = Finding> {
+        let hasty = self.own.patience.filter(|patience| *patience < Duration::from_secs(5));
+        let hasty = hasty.map(|stall| {
+            HASTY.found(None, &format!("a stall of {:.1} s causes a failover", stall.as_secs_f64()))
+        });
+        hasty.into_iter().chain(
+            self.own
+                .counts_only_quorum
+                .then(|| QUORUM_ONLY.found(None, "a partial outage causes no failover")),
+        )
+    }
+
     fn of_standby(&self, standby: &ClusterStatus) -> Vec<Finding> {
         let name = &standby.name;
         if !standby.quorum {
@@ -146,6 +163,15 @@ impl Judged<'_> {
         let mut found =
             Vec::from_iter(UNHEALTHY.naming(name, &format!("brokers of {name} are not healthy"), unhealthy));
         found.extend(self.chain.one_log.iter().flat_map(|logs| copy::of_logs(logs, name)));
+        found.extend(
+            standby.unavailable.iter().map(|some| UNAVAILABLE.found(name, &format!("{name} has {some}"))),
+        );
+        let synchronous = self.chain.one_log.iter().flat_map(|logs| &logs.synchronous);
+        found.extend(UNPROTECTED.naming(
+            name,
+            "topics are not in sync",
+            synchronous.flat_map(|chain| &chain.unprotected_topics),
+        ));
         let reason = self.sync_of(name).and_then(|of| of.reason.as_ref());
         found.extend(reason.map(|why| NOT_IN_SYNC.found(name, &format!("{name} is not in sync: {why}"))));
         if self.own.replication == Replication::Asynchronous {

@@ -59,7 +59,10 @@ impl Reconciler {
         chain.machine.set_forms(forms);
         // Passthrough sees no requests.
         chain.machine.set_settles(chain.passthrough.is_none());
-        chain.note_unready(&self.clusters, can_store);
+        chain.note_unready(&self.clusters, can_store, self.around.clock.now());
+        let rescue = self.rescue(at);
+        let chain = &mut self.chains[at];
+        chain.machine.set_rescue(rescue);
         let before = (chain.machine.is_forming(), chain.machine.holds_transactions());
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);

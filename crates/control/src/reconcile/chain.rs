@@ -42,6 +42,7 @@ pub(crate) struct Chain {
     pub(crate) positions: Positions,
     pub(crate) machine: Machine,
     pub(crate) handover: Handover,
+    pub(super) outage: PartialOutage,
     /// Only in passthrough mode.
     pub(crate) passthrough: Option<Passthrough>,
     /// Only with [`Positions::OneLog`].
@@ -71,6 +72,21 @@ pub(crate) struct Chain {
     pub(super) differences: Differences,
     /// The last call of [`Chain::refresh_state`].
     refreshed: Now,
+}
+
+/// What follows from the unavailable partitions of a chain's clusters.
+#[derive(Default)]
+pub(super) struct PartialOutage {
+    /// Only with `failover.unavailable_after`.
+    pub(super) vote: Option<pointsman_core::fleet::AvailabilityVote>,
+    /// When the vote is made next.
+    pub(super) due: Now,
+    /// Why the chain stays although clients are stuck.
+    pub(super) obstacle: Option<String>,
+    /// When an instance last had a veto against each standby.
+    pub(super) vetoed: BTreeMap<Arc<str>, Now>,
+    /// Whether the present move is a rescue.
+    pub(super) is_rescue: bool,
 }
 
 impl Chain {
@@ -118,6 +134,7 @@ impl Chain {
             positions: config.positions,
             machine,
             handover,
+            outage: PartialOutage::default(),
             passthrough: Passthrough::new(config),
             one_log,
             waits_since: None,
@@ -224,7 +241,7 @@ impl Chain {
             .map(|cluster| (self.handover.left(&cluster.shared), self.is_read_on(cluster)));
         let by_command = matches!(switch.reason, Reason::Command | Reason::Behind);
         let order = self.order.take().filter(|_| by_command);
-        let mut reason = self.explain(switch, clusters);
+        let mut reason = self.explain(switch, clusters, now);
         if let Some(why) = self.reverted_for.take().filter(|_| switch.reason == Reason::Behind) {
             reason = format!("{reason}: {why}");
         }
@@ -329,7 +346,7 @@ impl Chain {
     }
 
     /// The reason of a switch, with the health of the clusters that it concerns.
-    fn explain(&self, switch: &Switch, clusters: &[ClusterMonitor]) -> String {
+    fn explain(&self, switch: &Switch, clusters: &[ClusterMonitor], now: Now) -> String {
         let name = |cluster: &Option<Arc<str>>| cluster.as_deref().unwrap_or("no cluster").to_owned();
         let health = |name: &str| {
             let cluster = clusters.iter().find(|c| *c.config.name == *name);
@@ -338,6 +355,15 @@ impl Chain {
         let (from, to) = (name(&switch.from), name(&switch.to));
         match switch.reason {
             Reason::Start => format!("start: {to} is the first with quorum: {}", health(&to)),
+            Reason::QuorumLost if self.outage.is_rescue => {
+                let left = clusters.iter().find(|cluster| *cluster.config.name == *from);
+                let worst = left
+                    .and_then(|left| left.inspector.list(now).into_iter().max_by_key(|found| found.in_use));
+                format!(
+                    "clients could not work on {from}{}",
+                    worst.map(|found| format!(": {found}")).unwrap_or_default()
+                )
+            }
             Reason::QuorumLost => format!("{from} lost quorum: {}", health(&from)),
             Reason::QuorumBack => format!("{to} has quorum: {}", health(&to)),
             Reason::Failback => {

@@ -242,6 +242,10 @@ impl ChainLogs {
         self.ids.iter().find(|(_, id)| **id == cluster).map(|(name, _)| name.clone()).unwrap_or_default()
     }
 
+    pub(super) fn has_cluster(&self, cluster: ClusterId) -> bool {
+        self.chain.contains(&self.name(cluster))
+    }
+
     pub(crate) fn clusters(&self) -> Option<&Clusters> {
         self.clusters.as_ref()
     }
@@ -523,6 +527,7 @@ impl ChainLogs {
             deletions: self.copiers.deleted.clone(),
             missed: self.copiers.missed.clone(),
             synchronous: None,
+            resent: None,
             terms: members.iter().filter_map(term).collect(),
             migrated: Arc::default(),
         }

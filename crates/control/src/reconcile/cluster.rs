@@ -4,6 +4,7 @@ use super::{
     Surroundings,
     events::{Event, Events},
 };
+use crate::watch::availability::Inspector;
 use crate::{
     clock::Clock,
     state::ClusterState,
@@ -48,6 +49,7 @@ pub(crate) struct ClusterMonitor {
     pub(crate) shared: Arc<Cluster>,
     pub(crate) refresher: Refresher,
     pub(crate) poller: Poller,
+    pub(crate) inspector: Inspector,
     pub(super) spares: Keeper,
     probers: BTreeMap<Address, Prober>,
     /// API versions that each broker reported last, by `host:port`. Restored after a restart.
@@ -118,6 +120,7 @@ impl ClusterMonitor {
             health,
             refresher,
             poller,
+            inspector: Inspector::new(clock),
             spares: Keeper::start(config.name.clone(), dialer.clone(), &tasks),
             probers: BTreeMap::new(),
             api_versions: state.map(|s| s.api_versions.clone()).unwrap_or_default(),
@@ -356,6 +359,9 @@ impl ClusterMonitor {
             self.refresher.refresh();
         }
         self.known = verdict;
+        if self.has_topics && !self.is_forwarded_only {
+            self.inspector.check(&self.shared, &self.health, (&self.dialer, &self.tasks));
+        }
     }
 
     fn by_health(&self) -> Vec<Address> {
@@ -415,7 +421,7 @@ impl ClusterMonitor {
     pub(crate) fn notes(&self) -> Vec<String> {
         let distinct: BTreeSet<&str> = self.notes.values().copied().collect();
         let mut notes: Vec<String> = distinct.into_iter().map(Into::into).collect();
-        if self.leaderless.0 > 0 {
+        if self.leaderless.0 > 0 && !self.known.quorum() {
             notes.push(format!("{} of {} partitions have no leader", self.leaderless.0, self.leaderless.1));
         }
         if self.shared.bootstrap.is_empty() {

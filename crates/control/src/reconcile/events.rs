@@ -47,7 +47,7 @@ pub(crate) enum Event {
     /// The journal was replayed for the failover of this generation, or why not.
     Recovered(ChainId, u64, Box<Result<crate::replication::Recovered, String>>),
     /// The cluster that the fence of this generation was meant for lacks records.
-    Behind(ChainId, u64),
+    Behind(ChainId, u64, Option<String>),
     /// How far consumers have read on the cluster that the switch of this generation has left.
     DrainChecked(ChainId, u64, Progress),
     /// A request of a copier.

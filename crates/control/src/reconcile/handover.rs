@@ -116,6 +116,7 @@ impl Handover {
             | Fact::CommitsCopied(..)
             | Fact::Missed(_)
             | Fact::Overdue(..)
+            | Fact::TopicOverdue(..)
             | Fact::Copied(..) => {}
             Fact::Failed(_) | Fact::Superseded(_) => self.order_guard.learn(fact, now),
             Fact::InDoubt(producer) => self.commits.asked(*producer),

@@ -89,7 +89,16 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
         replication: chain.replication,
         positions: chain.positions,
         one_log: logs.map(|logs| {
-            Arc::new(OneLog { synchronous: chain.synchronous(), ..logs.view(&clusters, active.as_ref()) })
+            let resent = machine
+                .term()
+                .checked_sub(1)
+                .filter(|_| chain.wants_copies())
+                .map(|term| (term, logs.sync.recent.clone()));
+            Arc::new(OneLog {
+                synchronous: chain.synchronous(),
+                resent,
+                ..logs.view(&clusters, active.as_ref())
+            })
         }),
         active,
         migrated_logs: None,

@@ -57,6 +57,10 @@ impl Reconciler {
                 id: chain.id.clone(),
                 replication: chain.replication,
                 is_automatic: chain.rules.automatic,
+                counts_only_quorum: chain.wants_copies() && chain.rules.unavailable_after.is_none(),
+                patience: active
+                    .filter(|_| chain.wants_copies() && chain.configured_scope().is_none())
+                    .map(|active| active.config.health.patience()),
                 is_passthrough: chain.passthrough.is_some(),
                 has_topics: active.is_some_and(|of| {
                     of.shared.topology.load().topics.keys().any(|topic| !chain.replication.ignores(topic))

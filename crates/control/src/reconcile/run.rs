@@ -159,9 +159,12 @@ impl Reconciler {
             Event::Replayed(id, generation, replayed) => {
                 self.with_chain(&id, |this, at| this.on_replayed(at, generation, *replayed));
             }
-            Event::Behind(id, generation) => {
-                self.with_chain(&id, |this, at| this.step(at, Input::Behind { generation }));
-            }
+            Event::Behind(id, generation, why) => self.with_chain(&id, |this, at| {
+                if this.chains[at].machine.since() == generation {
+                    this.chains[at].reverted_for = why;
+                }
+                this.step(at, Input::Behind { generation });
+            }),
             Event::DrainChecked(id, switch, progress) => {
                 self.with_chain(&id, |this, at| this.on_drain_checked(at, switch, progress));
             }

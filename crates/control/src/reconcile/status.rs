@@ -160,6 +160,12 @@ impl ChainRest {
 fn cluster(cluster: &ClusterMonitor, reconciler: &Reconciler, now: Now) -> ClusterStatus {
     let verdict = cluster.health.verdict();
     let notes = cluster.notes().into_iter().chain(duplicate_note(cluster, reconciler));
+    let unavailable = cluster.inspector.list(now);
+    let staying =
+        reconciler.chains.iter().filter(|chain| chain.machine.active() == Some(&cluster.config.name));
+    let notes = notes
+        .chain(unavailable.iter().map(ToString::to_string))
+        .chain(staying.filter_map(|chain| chain.outage.obstacle.clone()));
     let notes = notes.chain(compacted::note(cluster, &reconciler.chains)).collect();
     let topology = cluster.shared.topology.load();
     let clock = reconciler.around.clock;
@@ -176,6 +182,7 @@ fn cluster(cluster: &ClusterMonitor, reconciler: &Reconciler, now: Now) -> Clust
         offsets_age_s: cluster.shared.ends.polled().map(|at| now.saturating_sub(at).as_secs_f64()),
         spare_connections: cluster.spare_connections(),
         topics: topology.topics.size(),
+        unavailable,
         notes,
     }
 }

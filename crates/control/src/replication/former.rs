@@ -108,9 +108,7 @@ impl Refiller {
         if settings.tombstones.is_some() {
             // The polls of the cleanup policies have not reached it yet.
             return Ok(());
-        } else if let Some(name) =
-            settings.unapplied.or(settings.sets_timestamps.then_some("message.timestamp.type"))
-        {
+        } else if let Some(name) = settings.unapplied {
             return Err(Fault::Lasting(format!("a copy would differ because of {name}")));
         }
         let mut changes = Vec::new();

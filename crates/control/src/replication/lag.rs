@@ -142,6 +142,52 @@ pub(super) async fn caught_up(
     Ok(())
 }
 
+/// See [`Copier::caught_up_where_available`](super::Copier::caught_up_where_available).
+pub(super) async fn caught_up_where_available(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+    let (begun, mut why) = (link.now(), "the end offsets are not known".to_owned());
+    link.commits_due.notify_one();
+    let copied = async {
+        tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
+        while let Some((behind, is_readable)) = first_lacking(&link).filter(|_| Rule::Rescue.holds()) {
+            why = behind;
+            if !is_readable {
+                return false;
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+        true
+    };
+    let has_all = timeout(patience, copied).await == Ok(true);
+    let mut commits = link.commits_copied.subscribe();
+    drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
+    has_all.then_some(()).ok_or(why)
+}
+
+/// A partition with records that neither the copy nor the journal has, and whether they can be read. Such ones come first.
+fn first_lacking(link: &Link) -> Option<(String, bool)> {
+    let (view, unstable, source) = (link.view(), link.unstable_in_journal(), &link.source.cluster.ends);
+    let all = link.partitions().clone();
+    let lacking = all.iter().filter_map(|(key @ (topic, index), partition)| {
+        let is_readable = view.troubles.get(key).is_none_or(|trouble| trouble.cause.is_readable());
+        let offsets = [source.start(topic, *index), source.end(topic, *index)];
+        let standing =
+            Standing::of(link, (key, &link.log(key)), (partition, Common::of(link, topic)), offsets);
+        let is_journaled = unstable
+            .get(key)
+            .is_some_and(|numbers| numbers.start <= standing.copied && numbers.end >= standing.end);
+        // Nobody is owed what a standby in sync lacks.
+        let is_void = !is_readable && link.is_in_sync() && link.covers(topic) && !link.is_unprotected(topic);
+        (standing.missing > 0 && !is_journaled && !is_void && !standing.is_left_out(link, key)).then(|| {
+            link.take_over(key);
+            (
+                format!("partition {index} of topic {topic} lacks {} records", standing.missing),
+                is_readable && !standing.evidence.needs_operator,
+            )
+        })
+    });
+    lacking.max_by_key(|(_, is_readable)| *is_readable)
+}
+
 /// Where the lanes of all instances take their copies to end. They notice a loss only at their next check.
 fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
     let partitions = link.partitions();

@@ -267,13 +267,10 @@ impl Lane {
 
     /// Their producers may resend them after a failover.
     fn note_batches(&self, fetched: &[(Log, Fetched)]) -> Result<(), Fault> {
-        let Some((of, _)) = self.link.synchronous.as_ref().filter(|_| self.is_synchronous()) else {
-            return Ok(());
-        };
         let is_noted = fetched.iter().all(|(log, fetched)| {
-            self.partitions
-                .get(log)
-                .is_none_or(|copying| of.recent.note((of.term, log), &copying.rest, fetched, self.link.now()))
+            self.partitions.get(log).is_none_or(|copying| {
+                copying.rest.end != OPEN || self.link.note_copied(log, &copying.rest, fetched)
+            })
         });
         if is_noted { Ok(()) } else { Err(Fault::Transient("a switch is in progress".into())) }
     }
@@ -424,10 +421,9 @@ impl Lane {
                 self.partitions.get(&log).map(|of| (log, fetched, of.packing, of.rest))
             })
             .collect();
-        let keeps_batches = self.is_synchronous();
         let pack = move || {
             Vec::from_iter(work.into_iter().map(|(log, fetched, packing, rest)| {
-                (log, packing.pack_keeping(&fetched, rest.real..rest.end, keeps_batches))
+                (log, packing.pack_keeping(&fetched, rest.real..rest.end, true))
             }))
         };
         let all = if bytes <= PACKED_INLINE {

@@ -76,9 +76,14 @@ impl Deliverer {
     /// Reads the late records, and compares them with all that the active cluster has got since.
     async fn prepare(&mut self, log: &Log, order: Order) -> Result<Delivery, Fault> {
         let Order { place, tail, is_table, .. } = order;
+        let ids = self.link.around.producers.as_ref().map(|producers| producers.ids).unwrap_or_default();
         let mut records: Box<dyn Owed> = match tail {
             Some(tail) => Box::new(ForeignRecords::new(place, tail, is_table)),
-            None => Box::new(LateRecords::new(place, is_table).left_at(order.left_ms)),
+            None => Box::new(
+                LateRecords::new(place, is_table)
+                    .left_at(order.left_ms)
+                    .with_producers(move |id| ids.real(id)),
+            ),
         };
         while let Some(offset) = records.wanted() {
             let holder =

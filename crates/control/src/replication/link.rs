@@ -85,6 +85,7 @@ pub(crate) struct Around {
     /// Where a standby has its journal of transactions.
     pub(crate) journal_topic: Arc<str>,
     pub(crate) transactional: Arc<TransactionalTopics>,
+    pub(crate) recent: Arc<pointsman_core::log::synchronous::RecentBatches>,
     /// Those of the present term.
     pub(crate) producers: Option<Producers>,
     pub(crate) groups: Arc<Groups>,
@@ -118,6 +119,10 @@ pub(crate) struct View {
     pub(crate) has_stored_ledgers: bool,
     /// The clusters that have quorum and have listed their topics.
     pub(crate) up: Vec<ClusterId>,
+    /// The unavailable partitions of the active cluster.
+    pub(crate) troubles: Arc<BTreeMap<Log, pointsman_core::cluster::availability::Trouble>>,
+    /// They may soon cause a rescue.
+    pub(crate) expects_rescue: bool,
     /// When clients last left each cluster, in milliseconds of Unix time.
     pub(crate) left_ms: Vec<(ClusterId, u64)>,
     /// What the switches in the history have left open.
@@ -278,7 +283,13 @@ impl Link {
 
     /// Whether a topic has synchronous replication.
     pub(super) fn covers(&self, topic: &str) -> bool {
-        self.synchronous.as_ref().is_some_and(|(of, _)| of.covers(topic))
+        self.synchronous.as_ref().is_some_and(|(of, _)| of.has_in_scope(topic))
+    }
+
+    /// Notes batches whose producers may resend them after a failover. Returns whether they may be copied.
+    pub(super) fn note_copied(&self, log: &Log, span: &Span, fetched: &log::copy::Fetched) -> bool {
+        let term = self.around.producers.as_ref().map_or(0, |producers| producers.term);
+        self.around.recent.note((term, log), span, fetched, self.now())
     }
 
     /// `copy.synchronous.timeout`.

@@ -9,6 +9,8 @@
 //! | `replay.rs` | takes open transactions along at a planned switch |
 //! | `journal/` | keeps transactions whole, and open ones alive, over a failover |
 //! | `commits.rs` | copies committed offsets |
+//! | `coordinators.rs` | makes the standby create the logs of its coordinators |
+//! | `append_time.rs` | gives `LogAppendTime` back to a standby that takes over |
 //! | `cuts.rs` | finds logs that an unclean election has cut before their open span |
 //! | `deletions.rs` | repeats the deletions of clients |
 //! | `former.rs` | copies what migrated topics have left on the chain to a cluster that lacks it |
@@ -21,8 +23,10 @@
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
 
 mod aborts;
+mod append_time;
 mod brokers;
 mod commits;
+mod coordinators;
 mod cuts;
 mod deletions;
 mod ends;
@@ -47,6 +51,7 @@ mod synchronous;
 mod topics;
 pub(crate) mod verify;
 
+pub(crate) use append_time::restore_append_time;
 pub(crate) use journal::{Recovered, Recovery};
 pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{
@@ -87,6 +92,7 @@ impl Copier {
         tasks.spawn(Box::pin(late::run(link.clone())));
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(cuts::run(link.clone())));
+        tasks.spawn(Box::pin(coordinators::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(Box::pin(former::run(link.clone())));
         tasks.spawn(Box::pin(verify::audit::run(link.clone())));
@@ -230,6 +236,14 @@ impl Copier {
             }
             Ok(replayed)
         }
+    }
+
+    /// The same for a rescue, which leaves open transactions to the journal.
+    pub(crate) fn caught_up_where_available(
+        &self,
+        patience: Duration,
+    ) -> impl Future<Output = Result<(), String>> + Send + use<> {
+        lag::caught_up_where_available(self.0.clone(), patience)
     }
 
     /// Ends the copy when its writes are answered. `elsewhere`: what other instances have in use on the standby, if that is known.

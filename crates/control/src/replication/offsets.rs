@@ -95,6 +95,18 @@ impl Coordinators {
         Ok(found)
     }
 
+    /// Commits in the name of a group's placeholder.
+    pub(super) async fn write_as(
+        &mut self,
+        placeholder: pointsman_core::failover::Placeholder,
+        group: &Arc<str>,
+        commits: &Commits,
+    ) -> Result<(), Fault> {
+        self.find(vec![group.clone()]).await?;
+        let (side, mut admin) = self.brokers.admin(self.nodes[group]).await?;
+        side.ask(admin.commit_in_parts(Some(placeholder), group, commits)).await
+    }
+
     /// Removes the members that a group has left on a cluster that was active. Only they could commit there.
     pub(super) async fn remove_members(&mut self, group: &Arc<str>) -> Result<(), Fault> {
         self.find(vec![group.clone()]).await?;

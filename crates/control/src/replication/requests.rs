@@ -46,6 +46,10 @@ pub(crate) enum Vote {
     InSync(u64, oneshot::Sender<u64>),
     /// Answers are not to wait for it, for this reason.
     Behind(String),
+    /// The same for the answers about these topics. If they are too many, the whole standby leaves.
+    TopicsBehind(BTreeMap<Arc<str>, String>),
+    /// A step of these topics back into sync.
+    Topics(Vec<Arc<str>>, log::synchronous::TopicInput, oneshot::Sender<u64>),
 }
 
 /// Produces are held until this is dropped. A write in flight is waited for, or a client's newer value could precede it.

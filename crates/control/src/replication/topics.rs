@@ -12,7 +12,7 @@ use pointsman_core::{
     log::{
         self,
         settings::{
-            CLEANUP_POLICY, Decision, Ledger, Observed, RETENTION_BYTES, RETENTION_MS, Refused,
+            APPEND_TIME, CLEANUP_POLICY, Decision, Ledger, Observed, RETENTION_BYTES, RETENTION_MS, Refused,
             TIMESTAMP_TYPE, Verdicts, decide, is_vital,
         },
         standby::{Policy, Retention},
@@ -34,8 +34,6 @@ const PASSES: usize = 4;
 pub(super) struct Settings {
     /// Its largest batch.
     pub(super) batch_bytes: usize,
-    /// Whether it has `LogAppendTime`.
-    pub(super) sets_timestamps: bool,
     /// How long it keeps tombstones; `None`: it is not compacted.
     pub(super) tombstones: Option<Duration>,
     /// A setting by which the standby deletes or compacts records that the active cluster keeps.
@@ -165,7 +163,7 @@ impl Topics {
             let outcome = async {
                 let (before, active) = (ledger(&stored, topic)?, sources.take(topic)?);
                 let mut standby = (*reach == Reach::Both).then(|| targets.take(topic)).transpose()?;
-                standby.iter_mut().for_each(|standby| standby.takes_copies = has_places(&self.link, topic));
+                standby.iter_mut().for_each(|standby| standby.takes_copies = true);
                 let decision = self.decide(topic, before.as_ref(), &active, standby.clone()).await?;
                 let is_due = self.prepare(topic, before, &decision, pass).await?;
                 let Some(standby) = standby else { return Ok(Settings::new(&active, &decision, None)) };
@@ -176,11 +174,15 @@ impl Topics {
                     Ok(())
                 };
                 let unapplied = decision.unapplied(&active, &standby, &written);
+                // Its brokers apply a change a moment after the answer, so only the next comparison counts.
+                let sets_timestamps =
+                    Verdicts::default().outcome(&standby, TIMESTAMP_TYPE) == Some(APPEND_TIME);
                 match outcome {
                     // A copy that has begun goes on, and its verdict names the setting.
-                    Err(Fault::Lasting(_))
-                        if standby.takes_copies
-                            && written.outcome(&standby, TIMESTAMP_TYPE) != Some("LogAppendTime") => {}
+                    Err(Fault::Lasting(_)) if has_places(&self.link, topic) && !sets_timestamps => {}
+                    Ok(()) if sets_timestamps => {
+                        return Err(self.link.target.transient("its copy needs CreateTime first"));
+                    }
                     outcome => outcome?,
                 }
                 Ok(Settings::new(&active, &decision, unapplied))
@@ -268,8 +270,8 @@ impl Topics {
 
 impl Settings {
     pub(super) fn policy(&self) -> Policy {
-        let Self { sets_timestamps, tombstones, unapplied, retention: time, is_size_limited, .. } = *self;
-        Policy { sets_timestamps, tombstones, unapplied, retention: Retention { time, is_size_limited } }
+        let Self { tombstones, unapplied, retention: time, is_size_limited, .. } = *self;
+        Policy { tombstones, unapplied, retention: Retention { time, is_size_limited } }
     }
 
     fn new(active: &Observed, decision: &Decision, unapplied: Option<&'static str>) -> Self {
@@ -283,7 +285,6 @@ impl Settings {
             unapplied,
             retention: limit(RETENTION_MS).map(Duration::from_millis),
             is_size_limited: limit(RETENTION_BYTES).is_some(),
-            sets_timestamps: value(TIMESTAMP_TYPE) == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")
                 .and_then(|bytes| bytes.parse().ok())
                 .unwrap_or(usize::MAX),

@@ -11,6 +11,8 @@
 //! It can also have standbys in sync and void tails, which need `Report::synchronous`.
 //!
 //! Only an [amendment](super::amendment) has format 9. It needs `Report::reads_amendments`.
+//!
+//! Format 10 has standbys that are in sync except for some topics. It needs `Report::knows_partial_outages`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -28,7 +30,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 9;
+pub(super) const NEWEST: u64 = 10;
 
 /// No whole state has this format.
 pub(super) const AMENDMENT: u64 = 9;
@@ -87,6 +89,10 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
+        if self.chains.values().flat_map(|chain| &chain.one_log).any(|saved| !saved.in_sync.except.is_empty())
+        {
+            return 10;
+        }
         if self.virtual_clusters.values().flat_map(|of| &of.routing).any(|stored| stored.is_binding)
             || self
                 .chains

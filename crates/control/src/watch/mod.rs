@@ -1,5 +1,6 @@
 //! Tasks that observe a cluster: health, metadata, offsets and replication. They report to the reconcile loop, and decide nothing.
 
+pub(crate) mod availability;
 pub(crate) mod checkpoints;
 pub(crate) mod differences;
 pub mod discovery;

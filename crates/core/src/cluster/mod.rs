@@ -3,7 +3,9 @@
 //! All of it steers routing; it decides nothing.
 
 pub mod api_versions;
+pub mod availability;
 pub mod broker_ordinals;
+pub mod complaints;
 mod ends;
 pub mod health;
 mod log_offsets;

@@ -234,6 +234,13 @@ pub struct HealthConfig {
     pub forget_after: Option<Duration>,
 }
 
+impl HealthConfig {
+    /// About how long a broker can stand still before it is unhealthy.
+    pub fn patience(&self) -> Duration {
+        self.timeout + self.edge_interval * self.unhealthy_after.saturating_sub(1)
+    }
+}
+
 impl Default for HealthConfig {
     fn default() -> Self {
         Self {
@@ -403,6 +410,8 @@ pub struct FailoverConfig {
     /// How long a planned switch waits for the end of open transactions, while no other begins; zero: it does not. At most
     /// [`TRANSACTION_WAIT_MAX`](crate::limits::TRANSACTION_WAIT_MAX). Default 10 s.
     pub transaction_wait: Duration,
+    /// For how long clients try a partition or a coordinator in vain before the chain moves. Default `None`: only quorum counts.
+    pub unavailable_after: Option<Duration>,
 }
 
 impl Default for FailoverConfig {
@@ -414,6 +423,7 @@ impl Default for FailoverConfig {
             catch_up: Duration::ZERO,
             consumer_drain: Duration::from_secs(2),
             transaction_wait: Duration::from_secs(10),
+            unavailable_after: None,
         }
     }
 }

@@ -528,6 +528,7 @@ fn failover_words(failover: &FailoverConfig) -> Vec<(&'static str, String)> {
         ("catch_up", duration_text(failover.catch_up)),
         ("consumer_drain", duration_text(failover.consumer_drain)),
         ("transaction_wait", duration_text(failover.transaction_wait)),
+        ("unavailable_after", failover.unavailable_after.map_or("none".into(), duration_text)),
     ]
 }
 

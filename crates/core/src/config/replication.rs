@@ -91,7 +91,7 @@ impl VirtualClusterConfig {
     pub fn failover_of(&self, clusters: &[Arc<str>]) -> FailoverConfig {
         let mut rules = self.failover.clone();
         if self.has_copier() && self.replication_of(clusters) == Replication::None {
-            rules.catch_up = Duration::ZERO;
+            (rules.catch_up, rules.unavailable_after) = (Duration::ZERO, None);
         }
         rules
     }

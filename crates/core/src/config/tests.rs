@@ -82,6 +82,7 @@ fn the_small_example_has_the_documented_defaults() {
                 catch_up: Duration::ZERO,
                 consumer_drain: Duration::from_secs(2),
                 transaction_wait: Duration::from_secs(10),
+                unavailable_after: None,
             },
             replication: Replication::None,
             copy: CopyConfig::default(),

@@ -60,7 +60,16 @@ const VIRTUAL: Keys = Keys {
     later: &[],
 };
 const FAILOVER: Keys = Keys {
-    known: &["automatic", "scope", "failback", "hold", "catch_up", "consumer_drain", "transaction_wait"],
+    known: &[
+        "automatic",
+        "scope",
+        "failback",
+        "hold",
+        "catch_up",
+        "consumer_drain",
+        "transaction_wait",
+        "unavailable_after",
+    ],
     later: &[],
 };
 const LISTEN: &str = "write listen: 0.0.0.0:9092-9096";
@@ -378,6 +387,13 @@ fn read_failover(
     failover.automatic = automatic.unwrap_or(failover.automatic);
     failover.failback = failback.unwrap_or(failover.failback);
     failover.hold = hold.unwrap_or(failover.hold);
+    if let Some(field) = table.get("unavailable_after") {
+        failover.unavailable_after = field.duration(Duration::from_secs(1)..=day, problems);
+        if replication != Replication::Asynchronous {
+            let problem = "this key needs `replication: asynchronous` or `synchronous`";
+            problems.add(field.key, &field.path, problem, "remove it, or turn replication on");
+        }
+    }
     read_waits(&table, replication, mode, &mut failover, problems);
     failover
 }

@@ -26,7 +26,9 @@ mod following;
 pub mod moves;
 mod parting;
 mod policy;
+mod rescue;
 mod saved;
+mod steps;
 mod switch;
 mod switch_points;
 #[cfg(test)]
@@ -34,7 +36,9 @@ mod tests;
 
 pub use command::{Command, Refusal};
 pub use policy::Unready;
+pub use rescue::Rescue;
 pub use saved::{Phases, Placeholder, Saved, SavedPlaceholders, SavedRenewal};
+pub use steps::{Action, Input};
 pub use switch::{Reason, Switch};
 pub use switch_points::{
     SwitchPoint,
@@ -64,99 +68,6 @@ pub struct Moment<'a> {
     pub max_epoch: i32,
 }
 
-/// An input to the machine.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Input {
-    /// A cluster's standing changed.
-    Standing {
-        /// The cluster.
-        cluster: Arc<str>,
-        /// Its standing now.
-        standing: Standing,
-        /// The first sign of the trouble that led to it.
-        trouble: Option<Now>,
-    },
-    /// The cluster that the fence of this generation was meant for lacks records of the one that was left: that one goes on.
-    Behind {
-        /// As in [`Action::Fence`].
-        generation: u64,
-    },
-    /// Nothing uses a snapshot older than this generation any more.
-    Fenced {
-        /// Generation of the snapshot without active cluster, or of the one in which consumers wait.
-        generation: u64,
-    },
-    /// The end of the step for which [`Machine::is_forming`] holds.
-    GroupsFormed,
-    /// The end of all transactions that [`Machine::parting`] waits for, with no new one begun.
-    TransactionsEnded,
-    /// No produce is in flight any more.
-    Settled {
-        /// As [`Machine::settling`].
-        generation: u64,
-    },
-    /// Everything on the cluster that is drained has been fetched.
-    Read {
-        /// Generation of the switch that the drain belongs to.
-        switch: u64,
-    },
-    /// Everything on it has been fetched, its groups have committed, and their members wait to join again.
-    Committed {
-        /// Generation of the switch that the drain belongs to.
-        switch: u64,
-    },
-    /// Time has come to [`Machine::deadline`].
-    Timer,
-}
-
-/// What the caller must do, in this order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
-    /// Publish a snapshot of this generation in which the chain has no active cluster, and answer
-    /// [`Input::Fenced`] when [`Machine::saved`] is stored and nothing uses an older snapshot.
-    Fence {
-        /// Generation to publish.
-        generation: u64,
-    },
-    /// Publish a snapshot of this generation in which this cluster is active, and store [`Machine::saved`].
-    Activate {
-        /// Generation to publish.
-        generation: u64,
-        /// The cluster.
-        cluster: Arc<str>,
-        /// Added to its real leader epochs.
-        epoch_base: i32,
-    },
-    /// Publish a snapshot of this generation that says that nothing will be active for now: the cluster that the fence
-    /// was meant for lost quorum in the meantime.
-    Close {
-        /// Generation to publish.
-        generation: u64,
-    },
-    /// Remember and log a finished change.
-    Report(Switch),
-    /// Publish a snapshot of this generation: what [`Machine::consumers`] or [`Machine::settling`] says has changed.
-    Announce {
-        /// Generation to publish.
-        generation: u64,
-    },
-    /// Publish a snapshot of this generation in which no cluster serves consumers, and answer [`Input::Fenced`] when nothing
-    /// uses an older one.
-    FenceConsumers {
-        /// Generation to publish.
-        generation: u64,
-    },
-    /// Publish a snapshot of this generation in which consumers are where produces are, and store [`Machine::saved`].
-    MoveConsumers {
-        /// Generation to publish.
-        generation: u64,
-        /// Added to the real leader epochs of the active cluster from now on.
-        epoch_base: i32,
-    },
-    /// Remember and log the end of a drain.
-    Drained(Drained),
-}
-
 /// The failover machine of one chain.
 #[derive(Debug)]
 pub struct Machine {
@@ -167,6 +78,8 @@ pub struct Machine {
     unready: Vec<(Arc<str>, Unready)>,
     /// See [`Machine::set_out_of_sync`].
     out_of_sync: Vec<Arc<str>>,
+    /// See [`Machine::set_rescue`].
+    rescue: Rescue,
     /// See [`Machine::set_source`].
     source: Option<Arc<str>>,
     /// See [`Machine::set_full_topic`].
@@ -228,6 +141,9 @@ struct PendingSwitch {
     /// The generation and epoch base of the term that ends, if it can go on: see [`Saved::without_etcd`].
     #[serde(default)]
     resumable: Option<(u64, i32)>,
+    /// See [`Machine::rescuing`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_rescue: bool,
 }
 
 impl PendingSwitch {
@@ -240,6 +156,7 @@ impl PendingSwitch {
             trouble: None,
             drained: None,
             resumable: None,
+            is_rescue: false,
         }
     }
 
@@ -247,7 +164,7 @@ impl PendingSwitch {
     fn is_planned(&self) -> bool {
         let must = matches!(self.reason, Reason::QuorumLost | Reason::QuorumBack | Reason::Start);
         let is_revert = self.reason == Reason::Behind && self.from != self.wanted;
-        !must && !self.forced && !is_revert
+        !must && !self.forced && !is_revert && !self.is_rescue
     }
 }
 
@@ -260,6 +177,7 @@ impl Machine {
             seen: HashMap::new(),
             unready: Vec::new(),
             out_of_sync: Vec::new(),
+            rescue: Rescue::default(),
             source: None,
             full_topic: None,
             phase: Phase::Closed(None),
@@ -446,9 +364,9 @@ impl Machine {
     /// The switch is given up: what was left is wanted again.
     fn stay(&mut self) {
         if let Phase::Closing(left, _) = &mut self.phase
-            && left.is_planned()
+            && (left.is_planned() || left.is_rescue)
         {
-            (left.wanted, left.reason) = (left.from.clone(), Reason::Behind);
+            (left.wanted, left.reason, left.is_rescue) = (left.from.clone(), Reason::Behind, false);
             self.pass_fence();
         }
     }
@@ -471,7 +389,9 @@ impl Machine {
         if now < *deadline {
             return;
         }
-        if left.is_planned() && !self.rules.catch_up.is_zero() {
+        if (left.is_planned() || (left.is_rescue && left.reason != Reason::QuorumLost))
+            && !self.rules.catch_up.is_zero()
+        {
             // Nothing has confirmed that the other cluster has all records.
             return self.stay();
         }
@@ -485,6 +405,7 @@ impl Machine {
                     self.part(to, Reason::Failback, moment)
                 }
                 Some((to, reason)) if reason != Reason::Failback => self.leave(to, reason, trouble, moment),
+                _ if let Some(to) = self.due_rescue() => self.part(to, Reason::QuorumLost, moment),
                 _ => self.advance_parting(moment).unwrap_or_else(|| self.follow(moment)),
             },
             Phase::Closing(..) => Vec::new(),
@@ -524,7 +445,16 @@ impl Machine {
             self.epoch_base = self.base_above(moment);
         }
         self.since = next(moment.generation);
-        let left = PendingSwitch { from, wanted, forced: false, reason, trouble, drained, resumable };
+        let left = PendingSwitch {
+            from,
+            wanted,
+            forced: false,
+            reason,
+            trouble,
+            drained,
+            resumable,
+            is_rescue: false,
+        };
         let patience = if left.is_planned() { self.rules.catch_up } else { Duration::ZERO };
         self.phase = Phase::Closing(left, moment.now + FENCE_WAIT + patience);
         interrupted.into_iter().chain([Action::Fence { generation: self.since }]).collect()

@@ -55,7 +55,8 @@ impl Machine {
         if !matches!(self.phase, Phase::Serving(_)) {
             return self.leave(Some(to), reason, None, moment);
         }
-        self.parting = Some(self.new_parting((to, reason), self.forms, None, moment.now));
+        let forms = self.forms && !self.rescue.targets.contains(&to);
+        self.parting = Some(self.new_parting((to, reason), forms, None, moment.now));
         self.advance_parting(moment).unwrap_or_default()
     }
 
@@ -70,6 +71,10 @@ impl Machine {
         let moving = match settling {
             Some(generation) => Move::new(Kind::Switch, Step::Hold, generation, now),
             None if forms => Move::new(Kind::Switch, Step::Form, self.since, now),
+            // Transactions on unavailable partitions do not end, so the usual wait would only stop the others.
+            None if self.rescue.targets.contains(&to) => {
+                Move::new(Kind::Switch, Step::Prepare, self.since, now)
+            }
             None => Move::new(Kind::Switch, Step::Prepare, self.since, now)
                 .with_deadline(now + self.rules.transaction_wait),
         };
@@ -95,7 +100,18 @@ impl Machine {
         }
         let can_answer = self.active().is_some_and(|active| self.standing(active) == Standing::Quorum);
         if !self.settles || !can_answer || turn != Turn::Enter(Step::Hold) {
+            let is_rescue = self.rescue.targets.contains(&parting.to);
+            if parting.reason == Reason::QuorumLost && !is_rescue {
+                // The cluster has recovered, or the standby is no longer in sync.
+                return Some(vec![Action::Announce { generation: next(moment.generation) }]);
+            }
             let actions = self.leave(Some(parting.to), parting.reason, None, moment);
+            if let Phase::Closing(left, deadline) = &mut self.phase
+                && is_rescue
+            {
+                (left.is_rescue, *deadline) =
+                    (true, moment.now + self.rules.catch_up + 6 * crate::limits::FENCE_WAIT);
+            }
             parting.moving.enter(Step::Fence, self.since, moment.now);
             self.fenced = Some(parting.moving);
             return Some(actions);

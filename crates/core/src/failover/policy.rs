@@ -11,7 +11,7 @@ pub enum Unready {
     Ends,
     /// The end of a compacted log. No planned move goes there: the last records of that log would follow newer ones.
     TableEnds,
-    /// Its copy has not caught up. An automatic failback waits for that.
+    /// Its copy has not caught up, or it has not been healthy for long enough. An automatic failback waits for that.
     Copy,
     /// A move there could not be stored, so no planned one begins.
     State,

@@ -36,7 +36,7 @@ pub struct Switch {
 pub enum Reason {
     /// The first activation after a start without state.
     Start,
-    /// The active cluster lost quorum.
+    /// The active cluster lost quorum, or partitions in use were unavailable for `failover.unavailable_after`.
     QuorumLost,
     /// No cluster was active, and one has quorum.
     QuorumBack,

@@ -82,6 +82,8 @@ pub enum Fact {
     Missed(Correction),
     /// Synchronous replication: in this term this standby keeps answers waiting for too long, for this reason.
     Overdue(u32, u16, Box<str>),
+    /// The same for the answers about one topic.
+    TopicOverdue(u32, u16, Arc<str>, Box<str>),
     /// Synchronous replication, at a failover: the last batches of a producer that may have reached a standby.
     Copied(BatchSource, Vec<CopiedBatch>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
@@ -316,6 +318,7 @@ impl Fact {
             Self::Cut((_, topic, _), ..) => FACT_BYTES + topic.len(),
             Self::Missed(correction) => correction.bytes(),
             Self::Overdue(.., why) => FACT_BYTES + why.len(),
+            Self::TopicOverdue(.., topic, why) => FACT_BYTES + topic.len() + why.len(),
             Self::Copied((.., (topic, _)), batches) => FACT_BYTES + topic.len() + size_of_val(&batches[..]),
             Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
             Self::Passed((_, name, _), _)

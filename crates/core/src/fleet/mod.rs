@@ -32,7 +32,9 @@ pub use digests::{DifferingPart, Digests};
 pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
-pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, RoutingReport, Vote};
+pub use report::{
+    Answer, AvailabilityVote, ChainReport, Forwarded, Outcome, Progress, Report, RoutingReport, Vote,
+};
 pub use roster::{Basis, Peer, PeerId, PeerSet, Roster, RosterChange};
 pub use slots::deal;
 
@@ -315,7 +317,12 @@ impl Member {
     /// Whether this instance should lead if nobody does. It should not if another one knows a newer state than etcd, as after a restore of
     /// etcd, or has more chains, as during the rollout of a new virtual cluster. It must not if the roster excludes it.
     pub fn is_eligible(&self) -> bool {
-        let rank = |report: &Report| (report.confirmed.max(self.view.generation), report.chains.len());
+        // Others can report a chain that the leader has just added before the leader does.
+        let is_outdated = self.view.leader.as_ref().is_some_and(|leader| leader.instance == self.name)
+            && self.view.instances.get(&self.name).is_some_and(|own| own.confirmed < self.view.generation);
+        let rank = |report: &Report| {
+            (report.confirmed.max(self.view.generation), if is_outdated { 0 } else { report.chains.len() })
+        };
         let own = self.view.instances.get(&self.name).map(rank);
         self.failsafe.admission.may_lead()
             && own.is_some()

@@ -4,6 +4,7 @@
 
 use super::lockstep::Updates;
 use crate::Now;
+use crate::limits::LOST_LEASE;
 use std::sync::{
     Arc, OnceLock,
     atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
@@ -15,6 +16,9 @@ pub struct Permit {
     /// Its end, in microseconds of boot time.
     until: AtomicU64,
     period: AtomicU64,
+    /// The latest end that it has had.
+    latest: AtomicU64,
+    losses: AtomicU64,
     refuses: AtomicBool,
     /// With peers: what they must have before a connection sends its results.
     pub updates: OnceLock<Arc<Updates>>,
@@ -43,11 +47,20 @@ impl Permit {
         }
     }
 
+    /// How many gaps were longer than [`LOST_LEASE`].
+    pub fn losses(&self) -> u64 {
+        self.losses.load(SeqCst)
+    }
+
     /// Moves the end of the permit, and says whether clients are refused after it. Returns whether connections may wait for that.
     pub fn set(&self, until: Now, refuses: bool, clock: impl Fn() -> Now) -> bool {
         let (before, until) = (self.until.load(SeqCst), micros(until));
         let has_gap = || until > before && micros(clock()) >= before;
+        let latest = self.latest.fetch_max(until, SeqCst);
         if has_gap() {
+            let is_lost =
+                (1..until).contains(&latest) && micros(clock()) >= latest.saturating_add(micros(LOST_LEASE));
+            self.losses.fetch_add(is_lost.into(), SeqCst);
             self.period.fetch_add(1, SeqCst);
         }
         self.until.store(until, SeqCst);

@@ -60,6 +60,11 @@ pub struct Report {
     pub reads_amendments: bool,
     /// Its release continues replayed transactions.
     pub resumes_transactions: bool,
+    /// Its release reads state format 10, and takes part in a rescue.
+    pub knows_partial_outages: bool,
+    /// By chain, with `failover.unavailable_after`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub availability: BTreeMap<Arc<str>, AvailabilityVote>,
     /// The chains on which it has `copy.journal`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub journals: Vec<Arc<str>>,
@@ -115,6 +120,22 @@ impl Report {
     pub fn routing_of(&self, virtual_cluster: &str) -> Option<&RoutingReport> {
         self.routing.as_ref()?.get(virtual_cluster)
     }
+}
+
+/// Whether the clients of an instance can work on a chain.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AvailabilityVote {
+    /// The term that it is about.
+    pub term: u32,
+    /// They have tried for too long, and the cause lies in the cluster.
+    pub is_stuck: bool,
+    /// They have tried for too long to reach a leader. The cause may lie in the network of this instance.
+    pub is_cut_off: bool,
+    /// Some leader is out of its reach.
+    pub misses_leader: bool,
+    /// The standbys that could not serve them, each with the reason.
+    pub vetoes: BTreeMap<Arc<str>, String>,
 }
 
 /// An instance's view of a cluster.

@@ -34,6 +34,8 @@ pub struct ChainSwitch {
     pub copied: BTreeSet<Arc<str>>,
     /// At a failover to a standby in sync: says of which topics it has all that was acknowledged or read.
     pub in_sync: Option<Arc<crate::config::CopyConfig>>,
+    /// The topics that are excepted from that.
+    pub unprotected: BTreeSet<Arc<str>>,
     /// An older instance of a fleet may not note what its readers pass over.
     pub is_in_fleet: bool,
     /// The compacted topics. Their records keep their order.
@@ -103,6 +105,14 @@ impl ChainSwitch {
         for (topic, partitions) in self.topics.take().unwrap_or_default() {
             let likely = self.likely.entry(topic).or_default();
             *likely = partitions.max(*likely);
+        }
+    }
+
+    /// At a rescue `from` may still add to its unavailable partitions, and to those with a replayed transaction.
+    pub fn doubt_ends<'a>(&mut self, unavailable: impl Iterator<Item = &'a (Arc<str>, i32)>) {
+        unavailable.for_each(|(topic, index)| self.exact.set(topic, *index, -1));
+        for (topic, tails) in &self.replayed {
+            self.exact.set_all(topic, tails.keys().map(|index| (*index, -1)));
         }
     }
 

@@ -67,6 +67,8 @@ impl ChainSwitch {
         // Without a place nothing was acknowledged yet.
         let is_new = log.places(self.to).is_none() && log.own_spans().count() == 1;
         let is_in_sync = self.in_sync.as_ref().is_some_and(|copy| copy.is_synchronous(topic))
+            && !self.unprotected.contains(topic)
+            && undecided.is_none()
             && (is_new || (target.is_whole && (target.diverged.is_none() || has_partial_replay)));
         for late in target.within(copied..end).into_iter().filter(|_| !target.is_void) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.

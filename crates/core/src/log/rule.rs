@@ -103,13 +103,17 @@ pub enum Rule {
     Deletion,
     /// A standby keeps the records that clients have not deleted.
     Undeleted,
+    /// A rescue copies the available partitions to their ends.
+    Rescue,
+    /// After a failover an unprotected topic waits for its cluster.
+    Waiting,
 }
 
 static OFF: AtomicU64 = AtomicU64::new(0);
 
 impl Rule {
     /// All of them with their names.
-    pub const ALL: [(&str, Self); 49] = [
+    pub const ALL: [(&str, Self); 51] = [
         ("acknowledgement", Self::Acknowledgement),
         ("watermark", Self::Watermark),
         ("commit", Self::Commit),
@@ -159,6 +163,8 @@ impl Rule {
         ("direct-reader", Self::DirectReader),
         ("deletion", Self::Deletion),
         ("undeleted", Self::Undeleted),
+        ("rescue", Self::Rescue),
+        ("waiting", Self::Waiting),
     ];
 
     /// Whether it applies. Without debug assertions it always does.

@@ -29,6 +29,8 @@ const LAST_DELETIONS: ClusterId = ClusterId(0x7ffe);
 const ORPHANS: ClusterId = ClusterId(0x7ffd);
 /// The same for [`Topics::handed_over`], under an empty name.
 const HANDOVER: ClusterId = ClusterId(0x7ffc);
+/// The same for [`Topics::waiting`].
+const WAITING: ClusterId = ClusterId(0x7fe1);
 /// The same for [`Topics::replay`], as JSON under names that no topic can have.
 const REPLAYS: ClusterId = ClusterId(0x7fe0);
 
@@ -151,6 +153,12 @@ impl Topics {
             .and_then(|ledgers| ledgers.get(topic))
             .map(|text| serde_json::from_str(text))
             .transpose()
+    }
+
+    /// The ledgers that have this word. The others are not parsed.
+    pub fn ledgers_with(&self, word: &str) -> Vec<(Arc<str>, Ledger)> {
+        let all = self.ids.get(&LEDGERS).into_iter().flatten().filter(|(_, text)| text.contains(word));
+        all.filter_map(|(topic, text)| Some((topic.clone(), serde_json::from_str(text).ok()?))).collect()
     }
 
     /// Replaces the ledger of a topic, if that is still `before`. Returns whether it was.
@@ -276,6 +284,28 @@ impl Topics {
                 drop(self.ids.entry(ORPHANS).or_default().insert(topic.clone(), cluster.0.to_string()));
             }
             None => self.forget_id(ORPHANS, topic),
+        }
+    }
+
+    /// The synchronous topics that were unprotected at a failover, each with the cluster that has their last records. They are not served.
+    pub fn waiting(&self) -> impl Iterator<Item = (&Arc<str>, ClusterId)> {
+        let all = self.ids.get(&WAITING).into_iter().flatten();
+        all.filter_map(|(topic, cluster)| Some((topic, ClusterId(cluster.parse().ok()?))))
+    }
+
+    /// Whether a topic is one of those.
+    #[inline]
+    pub fn is_waiting(&self, topic: &str) -> bool {
+        self.ids.get(&WAITING).is_some_and(|all| all.contains_key(topic))
+    }
+
+    /// Adds a topic to those, or with `None` removes it.
+    pub fn set_waiting(&mut self, topic: &Arc<str>, cluster: Option<ClusterId>) {
+        match cluster {
+            Some(cluster) => {
+                _ = self.ids.entry(WAITING).or_default().entry(topic.clone()).or_insert(cluster.0.to_string())
+            }
+            None => self.forget_id(WAITING, topic),
         }
     }
 

@@ -1,5 +1,6 @@
 //! What the process reports: metrics, status, connections, and the signals of the data plane. Nothing here decides.
 
+pub mod availability;
 pub mod clients;
 pub(crate) mod close_reason;
 pub mod closed;

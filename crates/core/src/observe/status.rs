@@ -121,6 +121,8 @@ pub struct ClusterStatus {
     pub topics: usize,
     /// Seconds since the last poll of its end offsets that every broker answered; `None`: there was none.
     pub offsets_age_s: Option<f64>,
+    /// The partitions and coordinators on which clients cannot work. It is empty without quorum.
+    pub unavailable: Vec<super::availability::Unavailable>,
     /// What an operator should know, e.g. that the metadata quorum cannot be asked with these credentials.
     pub notes: Vec<String>,
 }

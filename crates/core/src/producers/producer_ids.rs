@@ -174,6 +174,11 @@ impl ProducerIds {
         }
     }
 
+    /// The real id that a producer was given, by an id in a log of this or an earlier term.
+    pub fn real(&self, upstream: i64) -> i64 {
+        self.described(upstream) & REAL
+    }
+
     fn mix(&self, birth: Birth) -> i64 {
         // Clusters with identical offsets remember a producer of another chain over a switch too.
         let term = if self.kept { 0 } else { self.term & TERM };

@@ -30,12 +30,19 @@ pub(crate) fn strip_claims(request: &mut Struct, says: bool) -> bool {
 
 /// Whether a joining consumer has positions that one log keeps valid. Topics whose names begin with `__` may have no `logs`.
 /// `says`: as for [`strip_claims`].
-pub(crate) fn has_positions(request: &Struct, says: bool, logs: &crate::log::Logs) -> bool {
+///
+/// Unless the chain `is_whole`, only those in a complete copy count.
+pub(crate) fn has_positions(request: &Struct, says: bool, logs: &crate::log::Logs, is_whole: bool) -> bool {
+    let is_copied = |topic: &[u8]| {
+        let all = str::from_utf8(topic).ok().and_then(|topic| logs.of(topic)).unwrap_or_default();
+        all.iter().all(|log| log.is_replicated() && !log.is_scattered())
+    };
     let has_log = |topic: &[u8]| str::from_utf8(topic).is_ok_and(|topic| logs.of(topic).is_some());
     let mut subscriptions = request.structs("Protocols").filter_map(|protocol| protocol.bytes("Metadata"));
     request.str("ProtocolType") == "consumer"
         && subscriptions.any(|subscription| {
             without_claims(subscription.clone(), says).is_some()
+                && (is_whole || subscribed_topics(subscription).all(is_copied))
                 && !subscribed_topics(subscription).any(|topic| topic.starts_with(b"__") && !has_log(topic))
         })
 }

@@ -78,6 +78,7 @@ impl Session {
         out: &mut Output,
     ) -> Result<(), DecodeError> {
         self.mark_answer(id, peer, &frame, now);
+        self.note_throttle(id, &frame, now);
         if self.has_lost_share(id, peer, &frame)? {
             self.lost(id, peer, true, now, out);
             return Ok(());

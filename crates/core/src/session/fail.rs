@@ -54,7 +54,11 @@ impl Session {
         let sent = link.due().len().saturating_sub(unsent.max(half));
         for (number, purpose) in link.due().enumerate() {
             match purpose {
-                Purpose::Exchange { id, .. } => self.lost(*id, peer, number < sent, now, out),
+                Purpose::Exchange { id, .. } => {
+                    // A client can make a broker close its connection, so only the probes say whether that has failed.
+                    self.complain_of_broker(*id, peer, crate::cluster::complaints::Complaint::Wanted);
+                    self.lost(*id, peer, number < sent, now, out);
+                }
                 Purpose::Call { id, number, group, .. } => {
                     self.forget_coordinator(peer, group);
                     self.call_answered(*id, *number, None, now, out);

@@ -157,11 +157,14 @@ impl Session {
         let Some(exchange) = self.exchange_of(id) else { return };
         let (Route::Coordinator(kind) | Route::Coordinators(kind, _)) = exchange.rule.route else { return };
         if let Some(active) = self.serving(exchange.side) {
-            exchange
-                .scan
-                .keys
-                .iter()
-                .for_each(|key| active.cluster.topology.set_coordinator(kind, key, None));
+            for key in exchange.scan.keys.iter() {
+                active.cluster.topology.set_coordinator(kind, key, None);
+            }
+            if let Some(key) =
+                exchange.scan.keys.first().filter(|_| matches!(exchange.rule.route, Route::Coordinator(_)))
+            {
+                self.complain_of_coordinator(&active.cluster.topology, kind, key);
+            }
         }
     }
 
@@ -178,13 +181,16 @@ impl Session {
         match exchange.rule.key {
             ApiKey::METADATA => {
                 let at = body_at(ApiKey::METADATA, exchange.version, frame)?;
-                cell.merge(&k03_metadata::observe(exchange.version, &frame[at..], false)?, now);
+                let observed = k03_metadata::observe(exchange.version, &frame[at..], false)?;
+                cell.merge(&observed, now);
+                self.complain_of_leaders(exchange, &observed, cell);
             }
             ApiKey::FIND_COORDINATOR => {
                 let asked = exchange.original.as_ref().and_then(|o| k10_find_coordinator::asked(o));
                 let asked = asked.and_then(|(kind, key)| Some((k10_find_coordinator::kind(kind)?, key)));
                 let Some((kind, key)) = asked else { return Ok(()) };
                 let body = &frame[body_at(ApiKey::FIND_COORDINATOR, exchange.version, frame)?..];
+                self.complain_of_lookup(cell, (kind, key.as_deref()), exchange.version, frame);
                 k10_find_coordinator::answers(exchange.version, body, key.as_deref(), |key, node| {
                     cell.set_coordinator(kind, key, Some(node));
                 })?;

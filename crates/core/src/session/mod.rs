@@ -14,6 +14,7 @@
 mod access;
 mod activity;
 mod background;
+mod complaints;
 mod complete;
 mod dispatch;
 mod fail;
@@ -137,6 +138,8 @@ struct Client {
     quirks: &'static Quirks,
     /// The broker that serves what any broker can serve.
     home: Option<Peer>,
+    /// Until when a quota of the cluster may delay its requests.
+    throttled_until: Now,
 }
 
 impl Session {
@@ -159,6 +162,7 @@ impl Session {
                 number,
                 quirks: &quirks::SILENT,
                 home: None,
+                throttled_until: Now::ZERO,
             },
             pipeline: Pipeline::default(),
             incoming: None,

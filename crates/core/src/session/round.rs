@@ -173,6 +173,7 @@ impl Session {
     pub(crate) fn forget_coordinator(&self, peer: Peer, group: &str) {
         if let Some(cx) = self.views.of(peer) {
             cx.active.cluster.topology.set_coordinator(Group, group, None);
+            self.complain_of_coordinator(&cx.active.cluster.topology, Group, group);
         }
     }
 

@@ -37,6 +37,8 @@ pub struct OneLog {
     pub missed: Arc<crate::log::SeenCorrections>,
     /// Only with `replication: synchronous`.
     pub synchronous: Option<Arc<crate::log::synchronous::Synchronous>>,
+    /// With replication, after a switch: the chain's former term, and the last batches that were copied.
+    pub resent: Option<(u32, Arc<crate::log::synchronous::RecentBatches>)>,
     /// A term for each cluster of the chain, live or not. That of the active cluster is [`Chain::active`](super::Chain::active). The others
     /// serve no produces; each [`Term::since`] stands for one cluster, so it tells their connections apart.
     pub terms: Vec<(ClusterId, Term)>,

@@ -76,6 +76,12 @@ pub(crate) struct Job {
     /// The offsets by which the current copy is behind.
     #[serde(default)]
     pub(crate) offsets_left: u64,
+    /// For back: the chain that the topics return to.
+    #[serde(default)]
+    pub(crate) back_to: Option<Arc<str>>,
+    /// How often a further leader of the fleet has taken it over.
+    #[serde(default)]
+    pub(crate) resumed: u8,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
@@ -115,6 +121,20 @@ impl Job {
             copied_bytes: 0,
             topics_done: 0,
             offsets_left: 0,
+            back_to: None,
+            resumed: 0,
+        }
+    }
+
+    /// The order that finishes it, however far it has got; `None`: that could do more than was asked.
+    pub(super) fn rest(&self) -> Option<Order> {
+        match self.order.action {
+            Action::Back => {
+                Some(Order { action: Action::Move, to: Some(self.back_to.clone()?), ..self.order.clone() })
+            }
+            Action::Move | Action::Retire | Action::Evacuate => {
+                self.order.limit.is_none().then(|| self.order.clone())
+            }
         }
     }
 }

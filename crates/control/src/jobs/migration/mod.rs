@@ -120,7 +120,16 @@ impl Migrations {
 
     /// A new job, which the caller has to [run](Run::complete) unless the leader of a fleet does. `None`: another one is running.
     pub(crate) fn begin(&self, name: Arc<str>, order: Order, handle: Handle) -> Option<(Job, Option<Run>)> {
-        let job = Job::new(name, order);
+        let back_to = self.virtual_cluster(&name).filter(|_| order.action == Action::Back).and_then(|of| {
+            let chain = previous_chain(&order, &of).ok()?;
+            of.routes
+                .as_ref()?
+                .chain_names
+                .iter()
+                .find(|(index, _)| **index == chain)
+                .map(|(_, name)| name.clone())
+        });
+        let job = Job { back_to, ..Job::new(name, order) };
         match self.relay() {
             Some(mut relay) => relay.ask(job.clone(), self.clock.now()).then_some((job, None)),
             None => self.take(job.clone(), handle).map(|run| (job, Some(run))),
@@ -133,8 +142,11 @@ impl Migrations {
         if jobs.front().is_some_and(|(job, _)| job.state == State::Running) {
             return None;
         }
-        let (name, order, cancel) =
-            (job.virtual_cluster.clone(), job.order.clone(), CancellationToken::new());
+        let (name, order, cancel) = (
+            job.virtual_cluster.clone(),
+            job.rest().filter(|_| job.resumed > 0).unwrap_or_else(|| job.order.clone()),
+            CancellationToken::new(),
+        );
         jobs.push_front((job, cancel.clone()));
         jobs.truncate(limits::MIGRATION_JOBS);
         Some(Run { all: self.clone(), handle, name, order, cancel, needs_producer: false.into() })
@@ -174,6 +186,8 @@ impl Run {
             Err(Stop::Refused(why)) => (State::Refused, Some(why)),
             Err(Stop::Failed(why)) => (State::Failed, Some(why)),
             Err(Stop::Cancelled) => (State::Cancelled, None),
+            // The next leader finishes a job that no instance shows.
+            Err(Stop::Interrupted) if self.is_in_fleet() => return drop(self.all.jobs().pop_front()),
             Err(Stop::Interrupted) => (State::Failed, Some(relay::INTERRUPTED.into())),
         };
         tracing::info!(virtual_cluster = &*self.name, ?state, reason, "a migration job has ended");
@@ -205,21 +219,8 @@ impl Run {
             Action::Retire => self.retry(|| retire::attempt(self)).await,
             Action::Evacuate => Box::pin(self.evacuate(&of)).await,
             Action::Move => Box::pin(self.move_topics(&self.order.topics)).await,
-            Action::Back => cut::migrate(self, &self.order.topics, self.previous_chain(&of)?).await,
+            Action::Back => cut::migrate(self, &self.order.topics, previous_chain(&self.order, &of)?).await,
         }
-    }
-
-    fn previous_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
-        let mut chains = self
-            .order
-            .topics
-            .iter()
-            .map(|topic| of.migrated().and_then(|all| all.chain_of(all.get(topic)?.before)));
-        let common = chains.next().flatten().filter(|first| chains.all(|chain| chain == Some(*first)));
-        common.map_or_else(
-            || refuse("expected topics that were all migrated from the same chain: name a chain with --to"),
-            Ok,
-        )
     }
 
     /// Repeats a step while another attempt may succeed. Producers get at least as long between attempts as they were held.
@@ -295,6 +296,16 @@ impl Run {
             edit(job);
         }
     }
+}
+
+fn previous_chain(order: &Order, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
+    let mut chains =
+        order.topics.iter().map(|topic| of.migrated().and_then(|all| all.chain_of(all.get(topic)?.before)));
+    let common = chains.next().flatten().filter(|first| chains.all(|chain| chain == Some(*first)));
+    common.map_or_else(
+        || refuse("expected topics that were all migrated from the same chain: name a chain with --to"),
+        Ok,
+    )
 }
 
 fn placements(of: &VirtualCluster) -> Arc<Placements> {

@@ -1,4 +1,5 @@
-//! Jobs in a fleet. An order is [relayed](Relayed) to the leader, which shows the job in its report. A job whose instance is gone has failed.
+//! Jobs in a fleet. An order is [relayed](Relayed) to the leader, which shows the job in its report. The next leader finishes a job that
+//! no report shows any more: each step looks at the stored placements first, so it can be repeated.
 
 use super::{
     Migrations, Run,
@@ -23,6 +24,10 @@ use tokio_util::sync::CancellationToken;
 pub(super) const INTERRUPTED: &str = "the leader of the fleet has changed or is out of reach, and topics may have moved: see `pointsman migrate status`";
 /// How long jobs stay in the report after the last one has ended. The report is written at each generation.
 const SHOWN: Duration = Duration::from_secs(15);
+/// A job is taken over only so long after it was last seen running. That is less than [`SHOWN`], so nobody has missed its end.
+const RESUMED_WITHIN: Duration = Duration::from_secs(12);
+/// The job may be why leaders fail.
+const RESUMPTIONS: u8 = 3;
 /// Jobs in a report, and outcomes of topics for each: some 10 KB a job.
 const SHOWN_JOBS: usize = 4;
 const SHOWN_TOPICS: usize = 200;
@@ -55,6 +60,8 @@ pub(super) struct Relay {
     cancels: Option<String>,
     inbox: Inbox,
     shown_until: Now,
+    /// The running job that a report has shown last, and when.
+    seen: Option<(String, Now)>,
     /// This instance is the leader.
     pub(super) leads: bool,
 }
@@ -89,8 +96,8 @@ impl Relay {
         self.known.truncate(limits::MIGRATION_JOBS);
     }
 
-    /// Copies the jobs of the reports, and ends those that nobody has.
-    fn follow(&mut self, notices: &[Notice], leader: Addressee, now: Now) {
+    /// Copies the jobs of the reports, and ends those that nobody has. Returns one that waits for the next leader.
+    fn follow(&mut self, notices: &[Notice], leader: Addressee, now: Now) -> Option<Job> {
         let is_shown = |id: &str| notices.iter().flat_map(|notice| &notice.jobs).any(|job| job.id == id);
         notices.iter().for_each(|notice| self.note(&notice.jobs));
         let refusal = self.asked.as_mut().and_then(|(_, relayed)| relayed.wait(leader, now).err());
@@ -100,12 +107,21 @@ impl Relay {
             _ => INTERRUPTED,
         };
         let asked = self.asked.as_ref().map(|(job, _)| &job.id);
-        for job in &mut self.known {
-            if is_running(job) && !is_shown(&job.id) && Some(&job.id) != asked {
+        let mut orphan = None;
+        for job in self.known.iter_mut().filter(|job| is_running(job) && Some(&job.id) != asked) {
+            let is_recent =
+                self.seen.as_ref().is_some_and(|(id, at)| *id == job.id && now < *at + RESUMED_WITHIN);
+            if is_shown(&job.id) {
+                self.seen = leader.is_recent.then(|| (job.id.clone(), now)).or(self.seen.take());
+            } else if is_recent && job.resumed < RESUMPTIONS && job.rest().is_some() {
+                job.reason = Some("the next leader of the fleet takes it over".into());
+                orphan = Some(job.clone());
+            } else {
                 (job.state, job.reason) = (State::Failed, Some(why.into()));
             }
         }
         self.cancels.take_if(|id| !self.known.iter().any(|job| job.id == *id && is_running(job)));
+        orphan
     }
 }
 
@@ -131,7 +147,14 @@ impl Migrations {
         let (now, mut run) = (self.clock.now(), None);
         let notices: Vec<Notice> =
             peers.notices.iter().filter_map(|text| Notice::deserialize(*text).ok()).collect();
-        relay.follow(&notices, peers.leader, now);
+        let orphan = relay.follow(&notices, peers.leader, now);
+        if let Some(job) =
+            orphan.filter(|job| peers.leader.is_self && self.jobs().iter().all(|(own, _)| own.id != job.id))
+        {
+            run = self.take(Job { resumed: job.resumed + 1, reason: None, ..job }, handle.clone());
+            run.iter()
+                .for_each(|_| tracing::info!("this instance finishes a migration job of the former leader"));
+        }
         relay.leads = peers.leader.is_self;
         for (election, job) in notices.iter().filter_map(|notice| notice.asks.as_ref()) {
             if relay.inbox.take(&job.id, *election, peers.leader) {
@@ -185,6 +208,7 @@ fn shortened(job: &Job) -> Job {
         virtual_cluster: job.virtual_cluster.clone(),
         order: job.order.clone(),
         reason: job.reason.clone(),
+        back_to: job.back_to.clone(),
         topics: topics.collect(),
         ..*job
     }

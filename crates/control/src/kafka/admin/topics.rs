@@ -168,6 +168,15 @@ impl Admin<'_> {
         topic: &str,
         settings: &[(&str, Option<&str>)],
     ) -> Result<(), CallError> {
+        self.alter_all(&[topic], settings).await
+    }
+
+    /// The same for several topics. After an error some of them may have changed.
+    pub(crate) async fn alter_all(
+        &mut self,
+        topics: &[&str],
+        settings: &[(&str, Option<&str>)],
+    ) -> Result<(), CallError> {
         const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
         const SET: i8 = 0;
         const DELETE: i8 = 1;
@@ -175,13 +184,19 @@ impl Admin<'_> {
             let operation = if value.is_some() { SET } else { DELETE };
             Struct::new().with("Name", name).with("ConfigOperation", operation).with("Value", value)
         };
-        let resource = Struct::new()
-            .with("ResourceType", TOPIC)
-            .with("ResourceName", topic)
-            .with("Configs", settings.iter().map(set).collect::<Vec<_>>());
-        self.call(INCREMENTAL_ALTER_CONFIGS, ANY, Struct::new().with("Resources", vec![resource]))
-            .await
-            .map(drop)
+        let resource = |topic: &&str| {
+            Struct::new()
+                .with("ResourceType", TOPIC)
+                .with("ResourceName", *topic)
+                .with("Configs", settings.iter().map(set).collect::<Vec<_>>())
+        };
+        self.call(
+            INCREMENTAL_ALTER_CONFIGS,
+            ANY,
+            Struct::new().with("Resources", Vec::from_iter(topics.iter().map(resource))),
+        )
+        .await
+        .map(drop)
     }
 
     /// Raises the number of partitions of a topic.
@@ -252,6 +267,21 @@ impl Metadata {
     pub(crate) fn in_sync(&self) -> impl Iterator<Item = usize> {
         self.sound_topics()
             .map(|t| t.structs("Partitions").map(|p| p.array("IsrNodes").len()).min().unwrap_or(0))
+    }
+
+    /// The replicas in sync of each partition that lacks some.
+    pub(crate) fn under_replicated(&self) -> BTreeMap<(Arc<str>, i32), usize> {
+        let all = self
+            .sound_topics()
+            .flat_map(|topic| topic.structs("Partitions").map(move |partition| (topic, partition)));
+        all.filter(|(_, partition)| partition.array("IsrNodes").len() < partition.array("ReplicaNodes").len())
+            .map(|(topic, partition)| {
+                (
+                    (topic.str("Name").into(), partition.i32("PartitionIndex")),
+                    partition.array("IsrNodes").len(),
+                )
+            })
+            .collect()
     }
 
     /// `all_topics`: all were asked for.

@@ -24,6 +24,8 @@ pub(crate) struct SyncSet {
     pub(crate) confirming: Vec<(u64, oneshot::Sender<u64>)>,
     /// Standbys that have to leave, with the reason. One that was reported for another term does not.
     pub(crate) behind: BTreeMap<(ClusterId, u32), String>,
+    /// The same for single topics.
+    pub(crate) topics_behind: BTreeMap<(ClusterId, u32), BTreeMap<Arc<str>, String>>,
     /// Topics of which a standby has lost its copy.
     pub(crate) emptied: Vec<(ClusterId, Arc<str>)>,
     pub(crate) reasons: BTreeMap<ClusterId, String>,
@@ -51,7 +53,7 @@ impl SyncSet {
         if before.iter().any(|(id, since)| since.is_some() && !decided.standbys.contains_key(id)) {
             self.left_ms = Some(Clock::unix_ms());
         }
-        (self.confirming, self.behind, self.emptied, self.reasons) = Default::default();
+        (self.confirming, self.behind, self.topics_behind, self.emptied, self.reasons) = Default::default();
         self.members = decided.into();
     }
 
@@ -85,9 +87,9 @@ impl SyncSet {
             marks: marks.1.clone(),
             in_sync: awaited.iter().copied().filter(|id| self.members.since(*id, scope).is_some()).collect(),
             awaited,
-            recent: self.recent.clone(),
             waits: self.waits.clone(),
             is_journaled,
+            unprotected: self.members.exceptions(),
         })
     }
 }

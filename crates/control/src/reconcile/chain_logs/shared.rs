@@ -141,7 +141,17 @@ impl ChainLogs {
             Fact::Overdue(term, standby, why) => {
                 drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()));
             }
-            Fact::Copied(source, batches) => self.sync.recent.learn(source, batches),
+            Fact::TopicOverdue(term, standby, topic, why) => {
+                self.sync
+                    .topics_behind
+                    .entry((ClusterId(*standby), *term))
+                    .or_default()
+                    .insert(topic.clone(), why.to_string());
+            }
+            Fact::Copied(source, batches) => {
+                self.sync.recent.learn(source, batches);
+                self.sync.recent.expect_resends(now);
+            }
             Fact::Missed(missed) => self.copiers.missed_elsewhere.note(missed.clone()),
             Fact::CommitsCopied(standby, age) => {
                 self.copiers

@@ -25,7 +25,8 @@ impl Reconciler {
         let now = self.around.clock.now();
         for at in 0..self.chains.len() {
             self.chains[at].one_log.iter_mut().for_each(|logs| logs.lead(now));
-            if self.chains[at].machine.planned().is_some() {
+            self.chains[at].outage.is_rescue = false;
+            if self.chains[at].machine.planned().is_some() || self.chains[at].machine.rescuing().is_some() {
                 self.begin_fence(at, now);
             }
             self.refresh_state(at, now);

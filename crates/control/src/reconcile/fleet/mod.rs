@@ -423,6 +423,12 @@ impl Reconciler {
             serves_all_migrations: true,
             reads_amendments: true,
             resumes_transactions: true,
+            knows_partial_outages: true,
+            availability: self
+                .chains
+                .iter()
+                .filter_map(|chain| chain.outage.vote.clone().map(|vote| (chain.id.name().into(), vote)))
+                .collect(),
             journals: self
                 .chains
                 .iter()

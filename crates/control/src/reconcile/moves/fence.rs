@@ -20,10 +20,14 @@ impl Reconciler {
     /// The logs of a chain take the move over from its machine. Nothing comes of an earlier one.
     pub(in super::super) fn begin_fence(&mut self, at: usize, now: Now) {
         let reads = self.planned(at).first().map(|old| old.shared.ends.reads());
-        let Chain { machine, one_log: Some(logs), rules, .. } = &mut self.chains[at] else { return };
+        let Chain { machine, one_log: Some(logs), rules, outage, .. } = &mut self.chains[at] else { return };
+        outage.is_rescue = machine.rescuing().is_some();
         let is_planned = machine.planned().is_some_and(|[from, _]| logs.is_on(from));
         logs.interrupt();
         logs.copiers.replayed = None;
+        if !is_planned && machine.last().is_some() {
+            logs.sync.recent.expect_resends(now);
+        }
         let kind = if is_planned { Kind::Switch } else { Kind::Failover };
         // A new leader finds the fence without its move.
         let taken = machine.take_move().filter(|of| of.kind() == kind);
@@ -37,6 +41,9 @@ impl Reconciler {
     /// The fence has passed. A planned switch with one log stays in it until it knows where the old logs end: acknowledged records behind a
     /// guessed end would follow newer ones.
     pub(in super::super) fn on_fenced(&mut self, at: usize, generation: u64) {
+        if self.chains[at].machine.rescuing().is_some() {
+            self.chains[at].share_copied_batches(false, self.around.clock.now());
+        }
         let (now, missing) = (self.around.clock.now(), self.missing_ends(at, generation).unwrap_or_default());
         let Chain { id, machine, one_log, .. } = &mut self.chains[at];
         if one_log.iter().flat_map(|logs| &logs.copiers.replayed).any(|replayed| !replayed.is_intact()) {
@@ -127,7 +134,7 @@ impl Reconciler {
         let chain = &self.chains[at];
         let (id, patience) = (chain.id.clone(), chain.rules.catch_up);
         let outcome = move |has_all, id| {
-            if has_all { Event::Fenced(id, generation) } else { Event::Behind(id, generation) }
+            if has_all { Event::Fenced(id, generation) } else { Event::Behind(id, generation, None) }
         };
         if chain.is_replicated() {
             let copied = Box::pin(copies_caught_up(clusters, patience, &self.around.dialer, id.clone()));
@@ -140,13 +147,7 @@ impl Reconciler {
                 match copied.await {
                     Ok(Some(replayed)) => Event::Replayed(id, generation, replayed.into()),
                     Ok(None) => outcome(true, id),
-                    Err(why) => {
-                        tracing::error!(
-                            virtual_cluster = id.name(),
-                            "the switch was cancelled: {why}; switch again when the copy has caught up"
-                        );
-                        outcome(false, id)
-                    }
+                    Err(why) => cancelled(id, generation, &why),
                 }
             })
         } else if chain.wants_copies() {
@@ -159,6 +160,27 @@ impl Reconciler {
         }
     }
 
+    /// The wait of a rescue until its target has all records that can be read.
+    fn catch_up_available(
+        &self,
+        at: usize,
+        generation: u64,
+    ) -> Option<Pin<Box<dyn Future<Output = Event> + Send>>> {
+        let (chain, id) = (&self.chains[at], self.chains[at].id.clone());
+        let (to, goes_on) = chain.machine.rescuing()?;
+        let copied = chain.one_log.as_ref()?.copiers.to(to)?.caught_up_where_available(chain.rules.catch_up);
+        Some(Box::pin(async move {
+            match copied.await {
+                Ok(()) => {}
+                Err(why) if goes_on => {
+                    tracing::warn!(virtual_cluster = id.name(), "the failover goes on, although {why}")
+                }
+                Err(why) => return cancelled(id, generation, &why),
+            }
+            Event::Fenced(id, generation)
+        }))
+    }
+
     pub(in super::super) fn await_local_fence(&self, at: usize, generation: u64, ticket: Ticket) {
         let (fence, events, published) =
             (self.around.fence.clone(), self.events.clone(), self.snapshots.borrow().generation);
@@ -166,10 +188,11 @@ impl Reconciler {
         let id = chain.id.clone();
         let planned = self.planned(at);
         let patience = chain.rules.catch_up;
-        if let [from, to] = planned[..]
-            && !patience.is_zero()
-        {
-            let caught_up = self.catch_up(at, [from, to], generation);
+        let caught_up = match planned[..] {
+            [from, to] if !patience.is_zero() => Some(self.catch_up(at, [from, to], generation)),
+            _ => self.catch_up_available(at, generation),
+        };
+        if let Some(caught_up) = caught_up {
             self.around.tasks.spawn(async move {
                 let all = async { tokio::join!(fence.passed(id.virtual_cluster(), published), ticket.stored()) };
                 if timeout(FENCE_WAIT, all).await.is_err() {
@@ -179,7 +202,7 @@ impl Reconciler {
                         "connections or the state store did not follow within {FENCE_WAIT:?}; the switch goes on"
                     );
                 }
-                events.send(catch_panic(caught_up).await.unwrap_or(Event::Behind(id, generation)));
+                events.send(catch_panic(caught_up).await.unwrap_or(Event::Behind(id, generation, None)));
             });
             return;
         }
@@ -202,4 +225,12 @@ impl Reconciler {
             events.send(Event::Fenced(id, generation));
         });
     }
+}
+
+fn cancelled(id: crate::state::chain_id::ChainId, generation: u64, why: &str) -> Event {
+    let why = format!(
+        "{why}; switch again when the copy has caught up, put a topic that cannot be copied into copy.exclude, or use --force"
+    );
+    tracing::error!(virtual_cluster = id.name(), "the switch was cancelled: {why}");
+    Event::Behind(id, generation, Some(why))
 }

@@ -19,9 +19,8 @@ impl Reconciler {
     /// At most so many of the groups that a switch would form.
     pub(in super::super) fn groups_to_form(&self, at: usize, most: usize) -> Vec<Box<str>> {
         let chain = &self.chains[at];
-        // MirrorMaker and synchronous copies need a standby that takes commits at every moment.
-        let is_possible =
-            chain.one_log.is_some() && !chain.is_replicated() && chain.synchronous_scope().is_none();
+        // MirrorMaker needs a standby that takes commits at every moment.
+        let is_possible = chain.one_log.is_some() && !chain.is_replicated();
         let active = chain.machine.active().filter(|_| is_possible);
         active.map(|active| chain.handover.members.classic_groups(active, most)).unwrap_or_default()
     }

@@ -17,6 +17,7 @@ mod form;
 mod hold;
 mod prepare;
 mod recovery;
+mod rescue;
 mod store;
 mod topics;
 
@@ -34,6 +35,7 @@ impl Reconciler {
     /// Goes on with the move of a chain when all instances are ready for its next step.
     pub(super) fn advance_chain(&mut self, at: usize) {
         self.check_store_fault(at);
+        self.check_outage(at);
         self.check_placeholders(at);
         self.check_transactions(at);
         self.await_answers(at);

@@ -88,7 +88,9 @@ impl Reconciler {
 
     /// At a fence the leader copies alone. Returns the wait for the last writes of this instance, if it follows.
     pub(in super::super) fn end_fenced_copies(&mut self) -> impl Future<Output = ()> + use<> {
-        self.chains.iter().for_each(Chain::share_copied_batches);
+        self.chains
+            .iter()
+            .for_each(|chain| chain.share_copied_batches(!self.follows(), self.around.clock.now()));
         let (follows, mut writes) = (self.follows(), Vec::new());
         for Chain { machine, one_log, .. } in &mut self.chains {
             let Some(logs) = one_log else { continue };
@@ -173,6 +175,7 @@ impl Reconciler {
             facts: logs.journal(),
             journal_topic: format!("{}-journal", crate::state::copies::topic(&chain.id)).into(),
             transactional: logs.sync.transactional.clone(),
+            recent: logs.sync.recent.clone(),
             producers: self.producers(at, chain.machine.term()),
             groups: chain.handover.groups.clone(),
             members: chain.handover.members.clone(),
@@ -326,6 +329,13 @@ impl Reconciler {
             // A fleet publishes only what is stored.
             has_stored_ledgers: self.fleet.is_some() || self.is_stored(logs.copiers.ledgers_changed),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
+            troubles: self
+                .clusters
+                .iter()
+                .find(|cluster| logs.is_home(&cluster.config.name))
+                .map(|home| home.inspector.found.troubles().clone())
+                .unwrap_or_default(),
+            expects_rescue: self.expects_rescue(at),
             left_ms: chain.clusters.iter().filter_map(left).collect(),
             interrupted: chain.switches.iter().filter_map(|switch| switch.interrupted.clone()).collect(),
             wants: Arc::new(move |topic| {

@@ -30,8 +30,14 @@ enum Change {
 impl Chain {
     /// Tells the machine which clusters were left out and have not reported their end offsets yet. It must know that before each step,
     /// because the step that reports a return can already fail back.
-    pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor], can_store: bool) {
+    pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor], can_store: bool, now: Now) {
         let is_replicated = self.is_replicated();
+        let distrusted = Vec::from_iter(
+            clusters
+                .iter()
+                .filter(|cluster| self.distrusts(cluster, now))
+                .map(|cluster| &cluster.config.name),
+        );
         let mut logs = self.one_log.as_mut().filter(|_| !is_replicated);
         let members = clusters.iter().filter(|cluster| self.clusters.contains(&cluster.config.name));
         let unready = members.filter_map(|of| {
@@ -39,8 +45,8 @@ impl Chain {
             if !can_store {
                 return Some((name.clone(), Unready::State));
             }
-            let is_behind =
-                logs.copiers.views.is_some() && !logs.copiers.to(name).is_some_and(Copier::is_ready);
+            let is_behind = distrusted.contains(&name)
+                || (logs.copiers.views.is_some() && !logs.copiers.to(name).is_some_and(Copier::is_ready));
             let why = logs.unready(of).filter(|why| !is_behind || *why == Unready::TableEnds);
             Some((name.clone(), why.or(is_behind.then_some(Unready::Copy))?))
         });
@@ -128,7 +134,7 @@ impl Reconciler {
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
             let can_store = self.store_fault(&self.chains[at]).is_none();
-            self.chains[at].note_unready(&self.clusters, can_store);
+            self.chains[at].note_unready(&self.clusters, can_store, now);
             self.prepare_failover(at, now);
         }
         self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
@@ -162,6 +168,7 @@ impl Reconciler {
         if !is_replicated && logs.compare_policies(&self.clusters) {
             changes.push(Change::Published);
         }
+        changes.extend(logs.release_waiting_topics().then_some(Change::Published));
         changes.extend(logs.measure_spans(next).then_some(Change::Published));
         changes.extend((logs.copiers.hold.is_some() && now >= logs.retry_at).then_some(Change::Returned));
         let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
@@ -267,11 +274,12 @@ fn check(
     let verdict = cluster.health.verdict();
     let Some(id) = logs.id(&cluster.config.name) else { return Change::Nothing };
     let is_live = logs.clusters().is_some_and(|clusters| clusters.is_live(id));
+    let lacks_coordinators = logs.copiers.views.is_some() && cluster.inspector.found.lacks_coordinators(now);
     if is_live {
         let (is_lost, blocked) = (verdict.standing == Standing::Lost, logs.blocked_for(id, now));
         let why = if is_lost && (blocked.is_some() || now >= verdict.since + LEAVE_OUT_AFTER) {
             "it has no quorum"
-        } else if blocked.is_some_and(|time| time >= GROUPS_BLOCKED) {
+        } else if blocked.is_some_and(|time| time >= GROUPS_BLOCKED || lacks_coordinators) {
             logs.retry_at = now + hold.max(GROUPS_BLOCKED);
             "its group coordinators do not answer"
         } else {
@@ -286,7 +294,7 @@ fn check(
     let is_polled = cluster.shared.ends.polled().is_some_and(|at| at >= verdict.since) || is_empty(cluster);
     let wait = if logs.knows_ends(&cluster.config.name, verdict.since) { hold } else { hold + RETURN_WAIT };
     let earliest = logs.retry_at.max(verdict.since + wait);
-    if verdict.standing != Standing::Quorum || !is_polled || now < earliest {
+    if verdict.standing != Standing::Quorum || !is_polled || now < earliest || lacks_coordinators {
         return Change::Nothing;
     }
     if logs.take_in_empty(id, generations) { Change::Published } else { Change::Returned }

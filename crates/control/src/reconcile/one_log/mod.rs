@@ -1,6 +1,7 @@
 //! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::log`].
 
 mod copiers;
+mod exceptions;
 mod following;
 mod members;
 mod plan;

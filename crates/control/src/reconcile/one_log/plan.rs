@@ -36,6 +36,7 @@ impl Plan {
         generation: u64,
     ) -> Option<Self> {
         let (before, to) = (logs.clusters()?, logs.id(to)?);
+        let is_rescue = chain.outage.is_rescue;
         let (is_replicated, machine, chain) = (chain.is_replicated(), &chain.machine, &chain.clusters);
 
         let mut switch = ChainSwitch {
@@ -72,6 +73,10 @@ impl Plan {
                 switch.likely = topics(cluster);
             }
             let serves = match cluster.health.verdict().standing {
+                // Groups would wait for its coordinators.
+                _ if is_rescue && cluster.inspector.found.lacks_coordinators(pointsman_core::Now::MAX) => {
+                    false
+                }
                 // The other instances of a fleet can find a loss before its leader does.
                 Standing::Quorum => machine.standing(&cluster.config.name) != Standing::Lost,
                 Standing::Unknown => !is_back && !logs.in_doubt.contains(&id),

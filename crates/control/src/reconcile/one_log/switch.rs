@@ -75,6 +75,7 @@ impl Reconciler {
         let logs = self.chains[at].one_log.as_ref()?;
         let mut plan = Plan::new(logs, &self.clusters, &self.chains[at], to, generation)?;
         plan.switch.is_in_fleet = self.fleet.is_some();
+        plan.switch.unprotected = logs.sync.members.unprotected().cloned().collect();
         plan.switch.copied = logs.copiers.wanted(plan.switch.topics.iter().flatten().map(|(topic, _)| topic));
         if plan.switch.from != plan.switch.to {
             let accepted = self.chains[at].accepted_replay().filter(|replay| replay.to == plan.switch.to);
@@ -111,12 +112,22 @@ impl Reconciler {
         moving.enter(Step::Measure, generation, now);
         let is_failover = moving.kind() == Kind::Failover && Rule::Continuity.holds();
         switch.in_sync = chain.in_sync_since(to).filter(|_| is_failover).map(|_| chain.copy.clone());
+        if switch.in_sync.is_some() && !chain.copy.synchronous.unclean_failover && Rule::Waiting.holds() {
+            switch.unprotected.iter().for_each(|topic| topics.set_waiting(topic, Some(switch.from)));
+        }
+        let stamping = self.sides(at).find(|side| side.id == switch.to && switch.to != switch.from);
+        let stamping = stamping.map(|side| crate::replication::restore_append_time(side, &mut topics));
+        let rescued = old.filter(|old| {
+            chain.outage.is_rescue && moving.kind() == Kind::Failover && old.health.verdict().quorum()
+        });
+        let unavailable = rescued.map(|old| old.inspector.found.troubles().clone());
         if moving.kind() == Kind::Switch && chain.synchronous_scope().is_some() {
             topics.note_handover(chain.machine.term().saturating_sub(1));
         }
         let loss = chain.loss_words(chain.machine.active()).filter(|_| is_failover);
         let settled = (moving.kind() != Kind::Failover).then(|| moving.quiet_since().is_some());
-        let settled = settled.or(verdict.is_some_and(|own| own.quorum()).then_some(false));
+        let settled =
+            settled.or(rescued.map(|_| true)).or(verdict.is_some_and(|own| own.quorum()).then_some(false));
         let is_blind = verdict.is_some_and(|own| !own.quorum() && now >= own.since + ENDS_TRUSTED);
         let ends = old.zip(settled).map(|(old, is_exact)| {
             (old.poller.asker().final_ends(moving.quiet_since()), old.shared.ends.clone(), is_exact)
@@ -149,6 +160,7 @@ impl Reconciler {
                 }
                 switch.exact = ends.ok().filter(|_| is_exact).unwrap_or_default();
                 switch.polled = polled.all();
+unavailable.inspect(|unavailable| switch.doubt_ends(unavailable.keys()));
             }
             if is_blind {
                 switch.forget_ends();
@@ -161,6 +173,7 @@ impl Reconciler {
                 Some(ends) => ends,
                 None => copied.await,
             };
+if let Some(stamping) = stamping { stamping.await; }
             // A new leader may only now have learnt of a topic that the former one has created there.
             if let Some((target, holding)) = target.zip(switch.live.get_mut(&switch.to)) {
                 let deleted = known.deleted(switch.to, &target.topology.load());

@@ -96,7 +96,9 @@ impl Chain {
 
     /// What a failover to this cluster leaves behind, or why there is none; `None`: nothing.
     pub(in super::super) fn loss_words(&self, to: Option<&Arc<str>>) -> Option<String> {
-        let standby = self.out_of_sync().into_iter().find(|name| to.is_none_or(|to| to == name))?;
+        let Some(standby) = self.out_of_sync().into_iter().find(|name| to.is_none_or(|to| to == name)) else {
+            return to.and_then(|_| self.unprotected_words());
+        };
         let progress = self.one_log.as_ref()?.copiers.to(&standby).map(|copier| copier.progress().topics);
         let lag: u64 = progress.iter().flat_map(|all| all.iter()).map(|topic| topic.lag_records).sum();
         let what = if lag > 0 {
@@ -113,14 +115,18 @@ impl Chain {
     }
 
     /// In a fleet, with each snapshot: at the fence of a failover the others learn which batches this instance has copied.
-    pub(super) fn share_copied_batches(&self) {
-        let Some((logs, journal)) = self.one_log.as_ref().and_then(|logs| Some((logs, logs.journal()?)))
-        else {
-            return;
-        };
-        if self.machine.active().is_some() || self.machine.planned().is_some() {
+    ///
+    /// `catches_up`: during a rescue it still copies.
+    pub(in super::super) fn share_copied_batches(&self, catches_up: bool, now: pointsman_core::Now) {
+        let Some(logs) = &self.one_log else { return };
+        if self.machine.active().is_some()
+            || self.machine.planned().is_some()
+            || (catches_up && self.machine.rescuing().is_some())
+        {
             return logs.sync.recent.unseal();
         }
+        self.machine.last().inspect(|_| logs.sync.recent.expect_resends(now));
+        let Some(journal) = logs.journal() else { return };
         logs.sync.recent.seal(self.machine.term()).into_iter().for_each(|fact| journal.note(fact));
     }
 
@@ -151,7 +157,15 @@ impl Chain {
             both.is_some_and(|(since, copier)| copier.vouches_since(since) && !is_flawed(copier))
         };
         Some(Protection {
-            protected: self.clusters.iter().any(protects),
+            protected: self.clusters.iter().any(protects) && logs.sync.members.unprotected().next().is_none(),
+            unprotected_topics: logs
+                .sync
+                .members
+                .unprotected()
+                .filter(|_| since.is_some())
+                .cloned()
+                .collect(),
+            waiting_topics: logs.topics.waiting().map(|(topic, _)| topic.clone()).collect(),
             since_ms: since.or(logs.sync.left_ms).unwrap_or(started_ms),
             refusing: since.is_none() && self.copy.synchronous.refuses,
             failover_blocked: since.is_none() && !self.copy.synchronous.unclean_failover,
@@ -186,6 +200,10 @@ impl Reconciler {
                     Some(journal) => journal.note(Fact::Overdue(term, standby.0, why.into())),
                     None => drop(sync.behind.insert((standby, term), why)),
                 };
+            }
+            (Vote::TopicsBehind(topics), _) => return self.on_topics_behind(at, (standby, term), topics),
+            (Vote::Topics(topics, input, reply), Some(_)) => {
+                return self.include_topics(at, &topics, input, reply);
             }
             (Vote::Await(_), _) if !agree => return drop(sync.reasons.insert(standby, DISAGREEMENT.into())),
             (Vote::Await(reply), Some(scope)) => (Input::Await { scope }, reply),
@@ -235,6 +253,7 @@ impl Reconciler {
             self.publish_next();
         }
         if !self.follows() && self.chains[at].may_change_set() {
+            self.except_topics(at);
             for (standby, why) in self.take_behind(at) {
                 self.leave_set(at, standby, why);
             }
@@ -242,16 +261,12 @@ impl Reconciler {
     }
 
     fn take_behind(&mut self, at: usize) -> Vec<(ClusterId, String)> {
-        let Chain { one_log: Some(logs), machine, copy, .. } = &mut self.chains[at] else {
+        let Chain { one_log: Some(logs), machine, .. } = &mut self.chains[at] else {
             return Vec::new();
         };
         let reported =
             take(&mut logs.sync.behind).into_iter().filter(|((_, term), _)| *term == machine.term());
         let mut behind = Vec::from_iter(reported.map(|((standby, _), why)| (standby, why)));
-        let emptied = logs.sync.emptied.drain(..).filter(|(_, topic)| copy.is_synchronous(topic));
-        behind.extend(
-            emptied.map(|(standby, topic)| (standby, format!("it has lost its copy of topic {topic}"))),
-        );
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return behind };
         behind.extend(logs.sync.members.decision().standbys.keys().filter_map(|standby| {

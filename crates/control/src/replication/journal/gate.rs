@@ -13,7 +13,13 @@ use tokio::time::timeout;
 pub(in crate::replication) async fn await_records(link: &Link, ends: &[(Log, i64)]) -> BTreeMap<Log, i64> {
     ends.iter().for_each(|((topic, _), _)| link.note_transactional(topic));
     let short = |journal: &Journal, round: &Round| {
-        let limit = |log| if round.exempt.contains(log) { OPEN } else { journal.decided(log).unwrap_or(0) };
+        let limit = |log: &Log| {
+            if round.exempt.contains(log) || link.is_excepted(&log.0) {
+                OPEN
+            } else {
+                journal.decided(log).unwrap_or(0)
+            }
+        };
         let due = ends.iter().filter(|_| !round.has_failed && Rule::WholeRecords.holds());
         BTreeMap::from_iter(
             due.filter(|(log, end)| limit(log) < *end).map(|(log, _)| (log.clone(), limit(log))),

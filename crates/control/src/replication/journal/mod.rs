@@ -84,10 +84,11 @@ impl Link {
     /// The partitions of the watched topics on the active cluster, in order.
     pub(super) fn watched_partitions(&self) -> Vec<Log> {
         let (view, topology) = (self.view(), self.source.cluster.topology.load());
-        let topics = topology
-            .topics
-            .values()
-            .filter(|topic| self.watches(&topic.name) && view.has_settings_copied(&topic.name));
+        let topics = topology.topics.values().filter(|topic| {
+            self.watches(&topic.name)
+                && !self.is_excepted(&topic.name)
+                && view.has_settings_copied(&topic.name)
+        });
         let mut all =
             Vec::from_iter(topics.flat_map(|topic| {
                 (0..).take(topic.partitions.len()).map(|index| (topic.name.clone(), index))

@@ -91,7 +91,8 @@ pub(in crate::replication) async fn write(
 /// Why a transaction cannot go on on the standby.
 pub(super) fn obstacle(link: &Link, known: &Transaction) -> Option<String> {
     let view = link.view();
-    let is_lacking = |(topic, _): &&Log| !link.watches(topic) || !(view.wants)(topic);
+    let is_lacking =
+        |(topic, _): &&Log| !link.watches(topic) || link.is_unprotected(topic) || !(view.wants)(topic);
     let offsets = known.offsets.values().flatten();
     let unplaced = offsets
         .clone()

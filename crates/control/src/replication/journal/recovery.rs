@@ -138,13 +138,14 @@ async fn attempt(
             .map_err(|why| aborted.push((known.stored.name.clone(), why)))
             .is_ok()
     });
+    let doubtful = doubtful(link, &journal);
     let (mut tails, mut undecided) = (ReplayedTails::new(), ReplayedTails::new());
     for (log @ (topic, index), rest) in &mut rests {
         rest.tail
             .unstable
             .abort(|producer| resumed.iter().all(|known| known.stored.source.producer != producer));
         let numbers = rest.tail.numbers();
-        if let Some(decided) = journal.decided(log).filter(|_| link.has_manifests) {
+        if let Some(decided) = journal.decided(log).filter(|_| link.has_manifests || doubtful.contains(log)) {
             undecided
                 .entry(topic.clone())
                 .or_default()
@@ -175,6 +176,18 @@ async fn attempt(
     Box::pin(transactions::write_owed(link, &journal)).await?;
     Box::pin(transactions::write_pending(link, &resumed, refused)).await?;
     Ok(Recovered { replay, aborted, continued })
+}
+
+/// The partitions with an open transaction that also writes to an unprotected topic. If the lost cluster has committed it, that part comes
+/// back with the cluster. So these parts must come late too, and are not discarded.
+fn doubtful<'a>(link: &Link, journal: &'a Journal) -> BTreeSet<&'a crate::kafka::Log> {
+    let is_mixed = |id| {
+        journal
+            .transactions
+            .get(&id)
+            .is_some_and(|known| known.partitions.iter().any(|(topic, _)| link.is_unprotected(topic)))
+    };
+    journal.beginnings().filter(|((id, _), ..)| is_mixed(*id)).map(|(_, log, _)| log).collect()
 }
 
 /// Divides work among [`REPLAY_WRITERS`] tasks.

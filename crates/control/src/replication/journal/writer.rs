@@ -134,8 +134,16 @@ impl Writer {
     }
 
     fn check(&self, journal: &Journal) -> Result<(), Fault> {
-        if let Some(why) = journal.tails.iter().find_map(|(log, tail)| self.refusal(log, tail)) {
-            return Err(Fault::Lasting(why));
+        let refused = BTreeMap::from_iter(
+            journal.tails.iter().filter_map(|(log, tail)| Some((log.0.clone(), self.refusal(log, tail)?))),
+        );
+        if let Some(why) = refused.iter().find_map(|(topic, why)| {
+            (!self.link.is_awaited() && !self.link.is_excepted(topic)).then_some(why)
+        }) {
+            return Err(Fault::Lasting(why.clone()));
+        } else if !refused.is_empty() {
+            self.link.note_difference();
+            self.link.vote(crate::replication::link::Vote::TopicsBehind(refused));
         }
         let why = match self.link.is_in_sync() {
             true if !journal.is_complete => "a part of it is lost".into(),
@@ -313,9 +321,7 @@ impl Writer {
                 None => return Ok(None),
             }
         }
-        if let Some((first, _)) = &self.link.synchronous
-            && !first.recent.note((first.term, log), &span, &fetched, self.link.now())
-        {
+        if !self.link.note_copied(log, &span, &fetched) {
             return Err(Fault::Transient("a switch is in progress".into()));
         }
         let batches = draft.read(log, &fetched)?;
@@ -442,5 +448,5 @@ fn is_gone(link: &Link, log @ (topic, index): &Log, tail: &Tail) -> bool {
     let is_other =
         link.topic_ids(topic).is_some_and(|ids| ids != tail.ids()) || !tail.is_of(link.log(log).open());
     let view = link.around.view.borrow();
-    is_other || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
+    is_other || link.is_excepted(topic) || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
 }

@@ -123,10 +123,8 @@ async fn write_tail(
     let (log, mut cursor, mut rest) = (&tail.log, tail.cursor, tail.offsets.clone());
     while !rest.is_empty() {
         let fetched = source.read_on(log, rest.start, false).await?;
-        if let Some((synchronous, _)) = link.synchronous.as_ref().filter(|_| link.covers(&log.0)) {
-            // The fence has cut off the answers that waited for these records.
-            synchronous.recent.note((synchronous.term, log), link.log(log).open(), &fetched, link.now());
-        }
+        // The fence may have cut off the answers to these records.
+        link.note_copied(log, link.log(log).open(), &fetched);
         let alias = |id| Some(transactions.get(&id)?.target.producer);
         let batches = tail.unstable.pack((&fetched, rest.clone()), (&mut cursor, tail.batch_bytes), alias)?;
         if batches.is_empty() {

@@ -190,7 +190,11 @@ fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &
         link.note_difference();
         let why =
             format!("partition {} of topic {}: the clusters differ from offset {proved} on", key.1, key.0);
-        (link.around.ask)(Request::Vote(synchronous.term, link.target.id, Vote::Behind(why)));
+        (link.around.ask)(Request::Vote(
+            synchronous.term,
+            link.target.id,
+            Vote::TopicsBehind([(key.0.clone(), why)].into()),
+        ));
     }
 }
 
@@ -198,9 +202,7 @@ fn fault(link: &Link, subject: &Subject, halt: Halt) -> Fault {
     match halt {
         Halt::Occupied => Fault::Lasting(format!("{} {halt}", link.target.cluster.name)),
         Halt::Excluded if subject.facts.places().is_none() => Fault::Transient(halt.to_string()),
-        Halt::Excluded | Halt::SetsTimestamps | Halt::Stranger | Halt::Unrelated => {
-            Fault::Lasting(halt.to_string())
-        }
+        Halt::Excluded | Halt::Stranger | Halt::Unrelated => Fault::Lasting(halt.to_string()),
         Halt::OpenTransaction(_) | Halt::Undecided | Halt::Cut | Halt::DirectWriter => {
             Fault::Transient(halt.to_string())
         }

@@ -50,7 +50,7 @@ impl Barrier {
             observed.retain(|of| {
                 known.topics.get(&of.name).is_none_or(|known| known.partitions.len() < of.partitions.len())
             });
-            if let Some(topic) = observed.iter().find(|of| standby.link.covers(&of.name)) {
+            if let Some(topic) = observed.iter().find(|of| standby.link.awaits(&of.name)) {
                 return Err(side.transient(&format!("topic {} is new", topic.name)));
             }
         }

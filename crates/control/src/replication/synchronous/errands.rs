@@ -108,7 +108,11 @@ impl Pending {
             || self
                 .needs
                 .iter()
-                .filter(|need| standby.is_current(&need.of) && !standby.marks.meets(need, waker))
+                .filter(|need| {
+                    standby.is_current(&need.of)
+                        && !standby.link.is_excepted(&need.of.0.0)
+                        && !standby.marks.meets(need, waker)
+                })
                 .count()
                 == 0
     }
@@ -128,7 +132,8 @@ impl Runner {
             Fault::Transient(_) => lasted >= self.standby.timeout() + COPY_REQUEST && has_client(),
         };
         if is_overdue {
-            self.standby.vote(Vote::Behind(format!("offsets cannot be copied: {}", fault.words())));
+            let vote = if is_standbys { Standby::vote } else { Standby::vote_overdue };
+            vote(&self.standby, Vote::Behind(format!("offsets cannot be copied: {}", fault.words())));
         }
     }
 
@@ -209,7 +214,7 @@ impl Runner {
             let plan = Plan::new(link, &group);
             for (log, noted) in logs {
                 let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
-                let Some(present) = present else { continue };
+                let Some(present) = present.filter(|_| !link.is_excepted(&log.0)) else { continue };
                 if let Some(commit) = self.change(&plan, &log, [noted.unwrap_or(present), present], found)? {
                     changed.entry(group.clone()).or_default().insert(log, commit);
                 }
@@ -217,10 +222,20 @@ impl Runner {
         }
         let _writing = link.begin_write().await;
         let mut outcome = Ok(());
-        for (group, answer) in
+        for (group, mut answer) in
             on(standby, &link.target, self.target.call(Call::Write, changed.clone())).await?
         {
-            if matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
+            let members = &link.around.members;
+            if let Some(placeholder) =
+                members.placeholder(&link.target.cluster.name, &group).filter(|_| answer.is_err())
+            {
+                on(standby, &link.target, self.target.write_as(placeholder, &group, &changed[&group]))
+                    .await?;
+                answer = Ok(Commits::new());
+            }
+            // A placeholder that is joining gets its name in a moment.
+            if matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) && !members.is_forming()
+            {
                 let (plan, view, found) = (Plan::new(link, &group), link.view(), &found[&group]);
                 // On a shared cluster, sessions commit in the name of those members.
                 let is_signed =

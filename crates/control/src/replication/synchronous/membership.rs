@@ -82,9 +82,11 @@ pub(super) async fn time_waits(standby: Standby) {
         else {
             return;
         };
-        marks.forget(|of| has_left || !standby.is_current(of));
+        marks.forget(|of| has_left || !standby.is_current(of) || link.is_excepted(&of.0.0));
         marks.forget_epochs(|partition| !standby.is_current(partition));
-        waits.retain(|of, (wanted, _)| is_awaited && marks.copied(of) < wanted.number);
+        waits.retain(|of, (wanted, _)| {
+            is_awaited && marks.copied(of) < wanted.number && !link.is_excepted(&of.0.0)
+        });
         let sources = standby.ask_sources(&waits).await;
         waits.retain(|of, (wanted, checks)| {
             *checks += 1;
@@ -101,7 +103,14 @@ pub(super) async fn time_waits(standby: Standby) {
                 Source::Stable(_) => "the copy is too slow",
                 Source::Withholds(why) => why,
             };
-            standby.vote(Vote::Behind(standby.reason(&of.0, why)));
+            // Those that have waited for half the time show whether the whole standby is slow.
+            let late = waits.iter().filter(|(_, (_, checks))| 2 * checks >= CHECKS);
+            standby.vote_overdue(match sources[&of.0] {
+                Source::Withholds(THROTTLED) => Vote::Behind(standby.reason(&of.0, why)),
+                _ => Vote::TopicsBehind(
+                    late.rev().map(|((log, _), _)| (log.0.clone(), standby.reason(log, why))).collect(),
+                ),
+            });
         }
         for (of, wanted) in marks.wanted().into_iter().filter(|_| is_awaited) {
             waits.entry(of).or_insert((wanted, 0));
@@ -159,7 +168,7 @@ impl Standby {
         timeout(patience, until(|waker| errand.is_done(Some(waker)))).await.is_ok()
     }
 
-    fn reason(&self, log @ (topic, index): &Log, otherwise: &str) -> String {
+    pub(super) fn reason(&self, log @ (topic, index): &Log, otherwise: &str) -> String {
         let fault = self.link.partitions().get(log).and_then(|known| known.reason().cloned());
         let fault = fault.or_else(|| self.link.journal.fault.borrow().clone());
         format!("partition {index} of topic {topic}: {}", fault.as_deref().unwrap_or(otherwise))

@@ -8,11 +8,13 @@
 //! | `errands.rs` | copies offsets for commits. `barrier.rs` finds what a transaction needs |
 //! | `notes.rs` | serves the answers that wait for a note in the [journal](super::journal) |
 //! | `adoption.rs` | notes the transactions that began before answers waited |
+//! | `exceptions.rs` | takes single topics out of sync, and back in |
 //! | `membership.rs` | asks the reconcile loop to take the standby in, or to go on without it |
 
 mod adoption;
 mod barrier;
 mod errands;
+mod exceptions;
 mod membership;
 mod notes;
 mod watch;
@@ -56,6 +58,7 @@ pub(super) fn start(link: &Arc<Link>) {
     if link.has_journal() {
         tasks.spawn(Box::pin(notes::run(standby.clone())));
     }
+    tasks.spawn(Box::pin(exceptions::run(standby.clone())));
     tasks.spawn(Box::pin(membership::join(standby.clone())));
     tasks.spawn(Box::pin(membership::time_waits(standby)));
 }
@@ -64,7 +67,7 @@ pub(super) fn start(link: &Arc<Link>) {
 pub(super) async fn complete_ends(link: &Link, ends: &mut LogOffsets) {
     let mut missing =
         Vec::from_iter(super::ends::lacking(&link.partitions(), ends).into_iter().map(|of| of.0));
-    missing.retain(|log| link.covers(&log.0) && link.whole_place(log).is_some());
+    missing.retain(|log| link.awaits(&log.0) && link.whole_place(log).is_some());
     while !missing.is_empty() {
         (link.target.look_up)(&[]);
         tokio::time::sleep(ENDS_PAUSE).await;
@@ -104,7 +107,7 @@ impl Standby {
     ) -> Result<ByGroup<Commits>, Fault> {
         let groups = source.list().await?;
         let mut offsets = source.read(&groups, only_stable).await?;
-        offsets.values_mut().for_each(|commits| commits.retain(|(topic, _), _| self.link.covers(topic)));
+        offsets.values_mut().for_each(|commits| commits.retain(|(topic, _), _| self.link.awaits(topic)));
         offsets.retain(|_, commits| !commits.is_empty());
         if !offsets.is_empty() {
             markers::await_all_markers(&mut source.brokers).await?;
@@ -128,6 +131,13 @@ impl Standby {
 
     fn vote(&self, vote: Vote) {
         self.link.vote(vote);
+    }
+
+    /// For a wait that unavailable partitions of the active cluster can cause too.
+    fn vote_overdue(&self, vote: Vote) {
+        if !self.link.around.view.borrow().expects_rescue {
+            self.vote(vote);
+        }
     }
 }
 

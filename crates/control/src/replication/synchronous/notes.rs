@@ -136,7 +136,7 @@ impl Notary {
         let commits = link.journal.read(|journal| {
             let groups = journal.due_offsets(id).flatten().map(|(group, offsets)| {
                 let logs = offsets.iter().map(|(log, ..)| log.clone());
-                Job::Commit(group.clone(), logs.filter(|(topic, _)| link.covers(topic)).collect())
+                Job::Commit(group.clone(), logs.filter(|(topic, _)| link.awaits(topic)).collect())
             });
             Vec::from_iter(groups)
         });
@@ -153,7 +153,10 @@ impl Notary {
         while timeout(standby.timeout() / 2, sealed()).await.is_err() {
             self.complete(vec![Job::Transaction(producer.0)]).await;
             if timeout(standby.timeout() / 2, sealed()).await.is_err() {
-                standby.vote(Vote::Behind(format!("the journal lacks a marker of producer {}", producer.0)));
+                standby.vote_overdue(Vote::Behind(format!(
+                    "the journal lacks a marker of producer {}",
+                    producer.0
+                )));
             }
         }
     }

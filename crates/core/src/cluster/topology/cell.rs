@@ -20,6 +20,8 @@ static CHANGES: AtomicU64 = AtomicU64::new(0);
 /// The shared, observed state of one cluster.
 #[derive(Debug)]
 pub struct TopologyCell {
+    /// What its clients have wanted in vain.
+    pub complaints: crate::cluster::complaints::Complaints,
     revision: AtomicU64,
     /// Locked for as long as it takes to clone or to replace the `Arc`.
     current: Mutex<Arc<Topology>>,
@@ -41,6 +43,7 @@ impl TopologyCell {
         let known = Topology { ordinals, ..Topology::default() };
         Self {
             revision: AtomicU64::new(0),
+            complaints: Default::default(),
             current: Mutex::new(Arc::new(known)),
             doubts: Mutex::default(),
             coordinators: Mutex::new(Table::new(Usage::of(Kind::Coordinators))),

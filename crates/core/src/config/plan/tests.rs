@@ -76,6 +76,7 @@ impl Seeded {
                 catch_up: Duration::from_secs(self.below(2) as u64),
                 consumer_drain: Duration::from_secs(self.below(2) as u64),
                 transaction_wait: Duration::from_secs(self.below(2) as u64),
+                unavailable_after: None,
             },
             replication: self.pick(&[Replication::None, Replication::IdenticalOffsets]),
             copy: CopyConfig {

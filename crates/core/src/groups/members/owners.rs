@@ -27,11 +27,20 @@ struct Owner {
     successor: Option<(u64, Box<str>)>,
     /// It has to give its partitions up, although it has missed no round.
     is_disowned: bool,
+    /// It has begun to join on another cluster, so it has made its last commit.
+    has_followed: bool,
 }
 
 impl Owner {
     fn new(cluster: &Arc<str>, id: &str, round: Round) -> Self {
-        Self { cluster: cluster.clone(), id: id.into(), round, successor: None, is_disowned: false }
+        Self {
+            cluster: cluster.clone(),
+            id: id.into(),
+            round,
+            successor: None,
+            is_disowned: false,
+            has_followed: false,
+        }
     }
 
     fn fact(&self, group: &str) -> Fact {
@@ -44,7 +53,8 @@ impl Owners {
         self.members.iter().find(|owner| *owner.id == *id)
     }
 
-    fn add(&mut self, owner: Owner) {
+    fn add(&mut self, mut owner: Owner) {
+        owner.has_followed |= owner.successor.is_some();
         if self.get(&owner.id).is_some_and(|known| known.round > owner.round) {
             return;
         }
@@ -127,6 +137,15 @@ impl Table {
         }
     }
 
+    /// Sets [`Owner::has_followed`], and returns whether that is new.
+    pub(super) fn note_followed(&mut self, group: &str, id: &str) -> bool {
+        let mut owners =
+            self.groups.get(&without_cluster(group)).into_iter().flat_map(|known| &mut known.owners.members);
+        owners
+            .find(|owner| *owner.id == *id)
+            .is_some_and(|owner| !std::mem::replace(&mut owner.has_followed, true))
+    }
+
     /// A member must not keep its partitions.
     pub(super) fn disown(&mut self, group: &str, id: &str) {
         let Some(of_group) = self.groups.get(&without_cluster(group)) else { return };
@@ -205,6 +224,21 @@ impl Members {
         let owner = owners.get(id).filter(|owner| !owner.is_disowned)?;
         let needed = if joins == Some(owners.last) { owners.before } else { owners.last };
         (owner.round >= needed && !table.gives_up(&owner.cluster, group, id)).then_some(owner.round.0)
+    }
+
+    /// Whether no other member has got the partitions of one that has joined on this cluster, as far as is known.
+    pub(crate) fn still_owns(&self, cluster: &Arc<str>, group: &str, id: &str) -> bool {
+        let has_heartbeats =
+            self.table().find(cluster, group, id).is_some_and(|member| member.heartbeat_api().is_some());
+        has_heartbeats || self.owns_since(group, id, None).is_some()
+    }
+
+    /// Whether a member of a group's last round, on such a cluster, has not begun to join again.
+    pub(crate) fn awaits_owner(&self, group: &str, is_lost: impl Fn(&str) -> bool) -> bool {
+        self.table().groups.peek(&without_cluster(group)).is_some_and(|known| {
+            let mut last = known.owners.members.iter().filter(|owner| owner.round == known.owners.last);
+            last.any(|owner| !owner.is_disowned && !owner.has_followed && is_lost(&owner.cluster))
+        })
     }
 
     /// Whether a member is known to have joined before this generation.

@@ -30,6 +30,10 @@ impl Replica for Members {
     }
 
     fn merge(&self, change: &str, _: u64, now: Now) {
+        // See `Members::followed`.
+        if let Ok((group, id)) = serde_json::from_str::<(String, String)>(change) {
+            self.table().note_followed(&group, &id);
+        }
         let Ok((key, id, since, owns, has_rejoined)) = serde_json::from_str::<Change>(change) else { return };
         self.set_time(now);
         let mut table = self.table();

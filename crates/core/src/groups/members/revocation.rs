@@ -39,6 +39,17 @@ impl Members {
     /// A classic member that has to join again has committed, and begins to join.
     pub(crate) fn gave_up(&self, serving: &Arc<str>, group: &str, id: &str) {
         self.change(serving, group, id, Member::give_up);
+        self.followed(group, id);
+    }
+
+    /// A classic member that has to join again will commit no more.
+    pub(crate) fn followed(&self, group: &str, id: &str) {
+        let mut table = self.table();
+        if table.note_followed(group, id)
+            && let Some(outlet) = &table.outlet
+        {
+            outlet.announce(&(group, id));
+        }
     }
 
     /// Forgets the positions that members of a cluster's group got before this generation.

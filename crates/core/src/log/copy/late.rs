@@ -7,6 +7,7 @@ use super::{
     fetched::{BadBatch, FetchedBatch},
     fillers::is_filler,
     pack::Merger,
+    resent::ResentBatches,
     run,
 };
 use crate::{
@@ -97,6 +98,7 @@ pub trait Owed: Send + Sync {
 /// The first late records of one place, as many as are held in memory at a time.
 #[derive(Debug)]
 pub struct LateRecords {
+    resent: ResentBatches,
     pub(super) place: Span,
     /// The offset to read next.
     next: i64,
@@ -110,7 +112,7 @@ pub struct LateRecords {
     direct_ms: i64,
     /// Those that were deliveries themselves, by timestamp and checksum. A failover back can bring their originals into the log.
     repeats: BTreeMap<(i64, u32), VecDeque<usize>>,
-    /// The numbers of those whose originals are there, or that a journal has brought there.
+    /// The numbers of those whose originals are there, or that a journal or their producer has brought there.
     returned: BTreeSet<i64>,
     has_deleted_keys: bool,
 }
@@ -133,6 +135,7 @@ impl LateRecords {
     /// None yet, of a closed place.
     pub fn new(place: Span, is_table: bool) -> Self {
         Self {
+            resent: ResentBatches::default(),
             place,
             next: place.real,
             records: Vec::new(),
@@ -150,6 +153,12 @@ impl LateRecords {
     #[must_use]
     pub fn left_at(self, ms: Option<i64>) -> Self {
         Self { direct_ms: ms.unwrap_or(i64::MAX).saturating_add(SKEW_MS), ..self }
+    }
+
+    /// `producer` gives the same number for the ids that one producer has on both clusters.
+    #[must_use]
+    pub fn with_producers(self, producer: impl Fn(i64) -> i64 + Send + Sync + 'static) -> Self {
+        Self { resent: ResentBatches::new(Box::new(producer)), ..self }
     }
 
     /// Late records are delivered in order, so only the first one that is due can be this one.
@@ -236,6 +245,7 @@ impl Owed for LateRecords {
         if !batch.is_committed || !Rule::Late.holds() {
             return Ok(());
         }
+        self.resent.note(batch, self.place.number(batch.header.base_offset));
         let codec = batch.codec()?;
         let is_repeat = self.keys.is_none()
             && Run::is_of_copier(batch.header.producer_id)
@@ -271,6 +281,16 @@ impl Owed for LateRecords {
             if span.number(batch.end()) <= self.place.number(self.next) {
                 return Ok(());
             }
+        }
+        if let Some(first) = self.resent.take(batch) {
+            batch.each(|record| {
+                let number = first + (record.offset - batch.header.base_offset);
+                let late = self.records.binary_search_by_key(&number, |late| late.number);
+                self.returned.extend(
+                    late.is_ok_and(|at| *self.records[at].content == *record.content).then_some(number),
+                );
+                Ok(())
+            })?;
         }
         // In the open span an equal record may be a new one.
         if batch.is_committed && span.end != OPEN && !self.repeats.is_empty() {

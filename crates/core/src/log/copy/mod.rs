@@ -6,6 +6,7 @@ mod fillers;
 mod foreign;
 mod late;
 mod pack;
+mod resent;
 mod run;
 #[cfg(test)]
 mod tests;

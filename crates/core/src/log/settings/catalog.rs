@@ -11,6 +11,8 @@ pub(super) const TOMBSTONES_MS: &str = "delete.retention.ms";
 pub(super) const COMPACTION_LAGS: [&str; 2] = [TOMBSTONES_MS, "min.compaction.lag.ms"];
 /// Whether producers or brokers give records their timestamps.
 pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+/// Its value if brokers do.
+pub const APPEND_TIME: &str = "LogAppendTime";
 /// The settings that refuse old records.
 pub(super) const AGE_LIMITS: [&str; 2] =
     ["message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"];

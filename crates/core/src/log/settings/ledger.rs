@@ -108,6 +108,16 @@ impl Ledger {
         self.settings.get(name).map_or(catalog::stock(name), |entry| entry.wanted.value())
     }
 
+    /// Records that a cluster is about to get this override, so that it is not taken for intent.
+    pub fn note_write(&mut self, cluster: ClusterId, name: &str, value: &str) {
+        self.entry(name).on.entry(cluster).or_default().writing = Writing::Override(Some(value.into()));
+    }
+
+    /// Whether a cluster was seen with the topic.
+    pub fn knows(&self, cluster: ClusterId) -> bool {
+        self.clusters.contains_key(&cluster)
+    }
+
     /// The value that a user has set.
     pub fn intent(&self, name: &str) -> Option<&str> {
         self.settings.get(name)?.wanted.intent()

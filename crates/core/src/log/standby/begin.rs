@@ -15,9 +15,6 @@ impl Facts {
             return Ok(Step::Halt(Halt::Occupied));
         }
         let policy = self.current_policy()?;
-        if policy.sets_timestamps {
-            return Ok(Step::Halt(Halt::SetsTimestamps));
-        }
         if self.log.is_scattered() && !self.log.is_replicated() && Rule::ScatteredGroups.holds() {
             self.confirm(Condition::Settled)?;
         }

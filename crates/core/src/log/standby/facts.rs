@@ -98,8 +98,6 @@ pub struct Answers {
 /// What the settings of a topic mean for its copy.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// Whether it has `LogAppendTime`.
-    pub sets_timestamps: bool,
     /// How long it keeps tombstones; `None`: it is not compacted.
     pub tombstones: Option<Duration>,
     /// What its owner wants to keep.

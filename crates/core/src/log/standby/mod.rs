@@ -55,8 +55,6 @@ impl Facts {
         }
         if !self.is_wanted {
             return Ok(self.stop(Halt::Excluded, None));
-        } else if self.policy()?.sets_timestamps {
-            return Ok(self.stop(Halt::SetsTimestamps, None));
         }
         match stage {
             Stage::Absent => self.begin(),

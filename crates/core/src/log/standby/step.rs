@@ -77,11 +77,6 @@ pub enum Halt {
     /// By the configuration.
     #[error("the topic is excluded")]
     Excluded,
-    /// It has `LogAppendTime`.
-    #[error(
-        "a copy would get new timestamps: set message.timestamp.type to CreateTime, or exclude the topic"
-    )]
-    SetsTimestamps,
     /// The text follows the name of the standby.
     #[error(
         "has records of its own, which the active cluster may have lost: save them and delete the topic there, or exclude it"

@@ -6,11 +6,12 @@
 //!   └── Stored ── Leaving ◀────── Behind ─────┘
 //! ```
 //!
-//! Always true: if the stored decision has a standby in sync, no answer has left without it.
+//! Always true: if the stored decision has a standby in sync, no answer has left without it, apart from those about its excepted topics.
+//! Such a topic takes the same steps out and back in.
 
 use super::InSync;
 use crate::log::ClusterId;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The standbys of one term.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +20,31 @@ pub struct Membership {
     scope: u32,
     /// A standby without an entry is out.
     members: BTreeMap<ClusterId, Member>,
+    /// A topic without an entry is in sync with its standbys.
+    topics: BTreeMap<Arc<str>, Excepted>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Excepted {
+    /// As [`Member::Leaving`].
+    Leaving(u64),
+    Out,
+    /// As [`Member::Joining`].
+    Joining(Option<u64>),
+}
+
+/// What is learnt about a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TopicInput {
+    /// Its copy is well again.
+    Await,
+    /// All standbys have what was answered before the generation of that.
+    CaughtUp(u64),
+    /// Answers about it are not to wait.
+    Behind {
+        /// As in [`Input::Behind`].
+        publishes_first: bool,
+    },
 }
 
 /// Answers wait for a standby in each of these states.
@@ -72,6 +98,13 @@ impl From<&InSync> for Membership {
         let member = |since: &Option<u64>| since.map_or(Member::Joining(None), Member::InSync);
         Self {
             scope: stored.scope,
+            topics: stored
+                .except
+                .iter()
+                .map(|(topic, waits)| {
+                    (topic.clone(), if *waits { Excepted::Joining(None) } else { Excepted::Out })
+                })
+                .collect(),
             members: stored.standbys.iter().map(|(id, since)| (*id, member(since))).collect(),
         }
     }
@@ -102,14 +135,60 @@ impl Membership {
         };
         self.members.remove(&standby);
         self.members.extend(after.map(|member| (standby, member)));
+        if self.members.is_empty() {
+            self.topics.clear();
+        }
         Some(transition)
+    }
+
+    /// The same for a topic.
+    pub fn step_topic(&mut self, topic: &Arc<str>, input: TopicInput, next: u64) -> Option<Transition> {
+        let (after, transition) = match (self.topics.get(topic).copied(), input) {
+            (Some(Excepted::Out | Excepted::Joining(_)), TopicInput::Await) => {
+                (Some(Excepted::Joining(Some(next))), Transition::Awaited)
+            }
+            (Some(Excepted::Joining(since)), TopicInput::CaughtUp(generation))
+                if since == Some(generation) =>
+            {
+                (None, Transition::Joined)
+            }
+            (before @ (None | Some(Excepted::Joining(_))), TopicInput::Behind { publishes_first }) => (
+                Some(if publishes_first { Excepted::Leaving(next) } else { Excepted::Out }),
+                before.map_or(Transition::Left, |_| Transition::Withdrawn),
+            ),
+            _ => return None,
+        };
+        self.topics.remove(topic);
+        self.topics.extend(after.map(|state| (topic.clone(), state)));
+        Some(transition)
+    }
+
+    /// The topics that are not in sync.
+    pub fn unprotected(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.topics.keys()
+    }
+
+    /// The same, each with whether its answers wait.
+    pub fn exceptions(&self) -> BTreeMap<Arc<str>, bool> {
+        self.topics.iter().map(|(topic, state)| (topic.clone(), *state != Excepted::Out)).collect()
     }
 
     /// The store has this generation. Returns whether answers wait for fewer standbys now.
     pub fn note_stored(&mut self, stored: u64) -> bool {
         let has_left =
             |member: &Member| matches!(member, Member::Leaving(generation) if *generation <= stored);
-        self.members.extract_if(.., |_, member| has_left(member)).count() > 0
+        let mut has_changed = self.members.extract_if(.., |_, member| has_left(member)).count() > 0;
+        if has_changed && self.members.is_empty() {
+            self.topics.clear();
+        }
+        for state in self
+            .topics
+            .values_mut()
+            .filter(|state| matches!(state, Excepted::Leaving(generation) if *generation <= stored))
+        {
+            (*state, has_changed) = (Excepted::Out, true);
+        }
+        has_changed
     }
 
     /// What is stored.
@@ -119,7 +198,13 @@ impl Membership {
             Member::InSync(since) => Some((*id, Some(*since))),
             Member::Leaving(_) => None,
         });
-        InSync { scope: self.scope, standbys: standbys.collect() }
+        let standbys = BTreeMap::from_iter(standbys);
+        let except = self
+            .topics
+            .iter()
+            .filter(|_| !standbys.is_empty())
+            .map(|(topic, state)| (topic.clone(), matches!(state, Excepted::Joining(_))));
+        InSync { scope: self.scope, except: except.collect(), standbys }
     }
 
     /// The scope for which they were awaited.
@@ -223,7 +308,11 @@ mod tests {
 
     #[test]
     fn a_standby_in_sync_for_one_scope_says_nothing_about_another() {
-        let mut set = Membership::from(&InSync { scope: 1, standbys: [(STANDBY, Some(5))].into() });
+        let mut set = Membership::from(&InSync {
+            scope: 1,
+            except: BTreeMap::new(),
+            standbys: [(STANDBY, Some(5))].into(),
+        });
 
         assert_eq!(set.step(ClusterId(2), Input::Await { scope: 2 }, 1), None);
 

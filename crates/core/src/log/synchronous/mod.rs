@@ -10,7 +10,7 @@ mod tests;
 mod transactional;
 
 pub use marks::{Errand, Job, Journaled, Marks, Need, Partition, PartitionId, Wanted};
-pub use membership::{Input, Membership, Transition};
+pub use membership::{Input, Membership, TopicInput, Transition};
 pub use recent::RecentBatches;
 pub use transactional::TransactionalTopics;
 
@@ -34,6 +34,9 @@ pub struct InSync {
     pub scope: u32,
     /// Since when each is in sync, in milliseconds of Unix time. `None`: it is joining, and may lack what was answered before.
     pub standbys: BTreeMap<ClusterId, Option<u64>>,
+    /// The topics for which they are not in sync, and whether answers about each wait again already.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub except: BTreeMap<Arc<str>, bool>,
 }
 
 /// What answers wait for, at one moment.
@@ -53,8 +56,8 @@ pub struct Synchronous {
     pub awaited: Vec<ClusterId>,
     /// Those of them that have everything.
     pub in_sync: Vec<ClusterId>,
-    /// Shared between snapshots.
-    pub recent: Arc<RecentBatches>,
+    /// The topics of which those may lack something, and whether answers about each wait.
+    pub unprotected: BTreeMap<Arc<str>, bool>,
     /// Shared between snapshots.
     pub waits: Arc<Waits>,
 }
@@ -79,6 +82,11 @@ impl InSync {
 impl Synchronous {
     /// Whether answers about a topic wait.
     pub fn covers(&self, topic: &str) -> bool {
+        self.has_in_scope(topic) && self.unprotected.get(topic) != Some(&false)
+    }
+
+    /// Whether they do while its copy is well.
+    pub fn has_in_scope(&self, topic: &str) -> bool {
         !is_cluster_local(topic) && (self.scope.is_none() || self.copy.is_synchronous(topic))
     }
 
@@ -90,6 +98,11 @@ impl Synchronous {
     /// Whether writes are refused now.
     pub fn refuses(&self) -> bool {
         self.copy.synchronous.refuses && self.in_sync.is_empty()
+    }
+
+    /// The same for one topic.
+    pub fn refuses_topic(&self, topic: &str) -> bool {
+        self.copy.synchronous.refuses && (self.in_sync.is_empty() || self.unprotected.contains_key(topic))
     }
 
     /// The marks of the standbys that answers wait for.

@@ -11,11 +11,16 @@ use crate::{
         copy::{Fetched, Run},
     },
 };
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::{cmp::Reverse, collections::BTreeMap, sync::Mutex};
 
 /// Those of one chain.
 #[derive(Debug, Default)]
-pub struct RecentBatches(Mutex<Table>);
+pub struct RecentBatches {
+    table: Mutex<Table>,
+    /// Until this second batches of asynchronous topics are looked up too.
+    expected_until: AtomicU64,
+}
 
 #[derive(Debug, Default)]
 struct Table {
@@ -42,7 +47,7 @@ impl RecentBatches {
         fetched: &Fetched,
         now: Now,
     ) -> bool {
-        let (batches, mut table) = (fetched.batches().unwrap_or_default(), lock(&self.0));
+        let (batches, mut table) = (fetched.batches().unwrap_or_default(), lock(&self.table));
         for header in batches.iter().map(|batch| batch.header) {
             let is_idempotent = header.producer_id >= 0
                 && !header.is_transactional()
@@ -62,21 +67,21 @@ impl RecentBatches {
 
     /// The number of the batch with this epoch, first sequence and count of records.
     pub fn find(&self, source: &BatchSource, batch: (i16, i32, i32)) -> Option<i64> {
-        let table = lock(&self.0);
+        let table = lock(&self.table);
         let entry = table.new.get(source).or_else(|| table.old.get(source))?;
         entry.batches.iter().find(|known| known.1 == batch).map(|known| known.0)
     }
 
     /// Takes a [`Fact::Copied`] of another instance.
     pub fn learn(&self, source: &BatchSource, batches: &[CopiedBatch]) {
-        let mut table = lock(&self.0);
+        let mut table = lock(&self.table);
         let entry = table.entry(source.clone());
         batches.iter().for_each(|batch| entry.add(*batch));
     }
 
     /// Stops the copies at the fence of a failover. The first call returns the batches whose acknowledgement may be outstanding.
     pub fn seal(&self, term: u32) -> Vec<Fact> {
-        let mut table = lock(&self.0);
+        let mut table = lock(&self.table);
         if std::mem::replace(&mut table.is_sealed, true) {
             return Vec::new();
         }
@@ -89,9 +94,20 @@ impl RecentBatches {
         recent.map(|(_, source, batches)| Fact::Copied(source.clone(), batches.clone())).collect()
     }
 
+    /// A failover is cutting off acknowledgements.
+    pub fn expect_resends(&self, now: Now) {
+        self.expected_until.store((now + crate::limits::RESENT_WITHIN).as_secs(), Relaxed);
+    }
+
+    /// Whether that was a short time ago.
+    #[inline]
+    pub fn expects_resends(&self, now: Now) -> bool {
+        now.as_secs() < self.expected_until.load(Relaxed)
+    }
+
     /// A cluster serves again.
     pub fn unseal(&self) {
-        lock(&self.0).is_sealed = false;
+        lock(&self.table).is_sealed = false;
     }
 }
 

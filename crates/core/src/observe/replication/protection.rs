@@ -29,6 +29,10 @@ pub struct Protection {
     pub refusing: bool,
     /// Whether no standby may take over without `force`.
     pub failover_blocked: bool,
+    /// The topics for which the standbys in sync are not.
+    pub unprotected_topics: Vec<Arc<str>>,
+    /// Those that were so at a failover. They are not served until their cluster is back, or a forced switch to the active one gives that up.
+    pub waiting_topics: Vec<Arc<str>>,
     /// Its standbys.
     pub standbys: Vec<SyncStandby>,
     /// How long the last acknowledgements on this instance have waited for standbys, on average.

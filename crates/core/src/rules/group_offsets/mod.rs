@@ -26,6 +26,7 @@ mod entries;
 mod fetch;
 mod former;
 mod last_commit;
+mod orphan;
 mod recover;
 mod remembered;
 mod replicated;

@@ -9,12 +9,13 @@ impl Session {
         self.virtual_cluster.home().one_log.as_ref().is_some_and(|one_log| !one_log.logs.is_empty())
     }
 
-    /// Whether a member that has to join again can still commit on the cluster that it comes from.
+    /// Whether a member that has to join again can still commit, on the cluster that it comes from or on the copy of that.
     pub(crate) fn may_commit(&self, group: &str, member: &str) -> bool {
         self.joined_on_live(group, member) == Some(true)
     }
 
-    /// Whether the cluster that a member joined on is live, and its group was not reset since. `None`: the member is unknown, or no log has spans.
+    /// Whether the cluster that a member joined on is live or has a copy, and its group was not reset since.
+    /// `None`: the member is unknown, or no log has spans.
     pub(super) fn joined_on_live(&self, group: &str, member: &str) -> Option<bool> {
         let home = self.virtual_cluster.home();
         let one_log = home.one_log.as_ref().filter(|_| self.has_one_log())?;
@@ -22,7 +23,11 @@ impl Session {
         let (cluster, _) = home.members.joined_on(&serving.cluster.name, group, member)?;
         Some(
             !home.members.is_reset(&cluster, group, member)
-                && one_log.named(&cluster).is_some_and(|cluster| one_log.clusters.is_live(cluster)),
+                && one_log.named(&cluster).is_some_and(|id| {
+                    one_log.clusters.is_live(id)
+                        || (self.outlives_coordinator(group)
+                            && home.members.still_owns(&cluster, group, member))
+                }),
         )
     }
 

@@ -7,6 +7,7 @@ mod generation;
 pub(super) mod heartbeats;
 mod inherited;
 mod joined_cluster;
+mod lost_coordinator;
 pub(super) mod members;
 mod pending_ids;
 mod reconciliation;

@@ -160,6 +160,12 @@ impl Session {
         // From its commits too such a client concludes that the membership is lost.
         let commits = key == ApiKey::OFFSET_COMMIT && self.client.quirks.reports_lost_membership;
         let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };
+        if self
+            .exchange_of(id)
+            .is_some_and(|exchange| self.softened(key, &exchange.scan, code) == error::UNKNOWN_MEMBER_ID)
+        {
+            self.members().followed(group, member);
+        }
         self.refuse_member(id, code)
     }
 

@@ -1,4 +1,4 @@
-//! With one log: a cooperative member keeps its partitions and positions over a planned switch, and only its member id changes.
+//! With one log: a cooperative member keeps its partitions and positions over a planned switch or a replicated failover, and only its member id changes.
 //!
 //! It does not commit before it joins again. If it lost its partitions, it would read again from its last commit. Java loses them at
 //! UNKNOWN_MEMBER_ID, and librdkafka at MEMBER_ID_REQUIRED. So Pointsman gets the new id, and the client sees neither error:
@@ -48,7 +48,7 @@ impl Session {
         let oldest = one_log.clusters.newest().max(self.virtual_cluster.moved_elsewhere(Some(group)));
         let since = self.members().owns_since(group, member, joins);
         since.is_some_and(|since| (oldest..self.joined_now(serving)).contains(&since))
-            && one_log.is_whole()
+            && (one_log.is_whole() || self.outlives_coordinator(group))
             && !self.members().resets.was_reset(group)
     }
 
@@ -77,7 +77,9 @@ impl Session {
         let keeps = earlier.is_none_or(Exchange::is_complete) && self.may_keep(group, member, None);
         let request = self.exchange_of(id).filter(|_| keeps).and_then(|exchange| exchange.decode(frame));
         let is_forwarded = request
-            .filter(|request| k11_join_group::has_positions(request, reports_claims, &one_log.logs))
+            .filter(|request| {
+                k11_join_group::has_positions(request, reports_claims, &one_log.logs, one_log.is_whole())
+            })
             .is_some_and(|request| {
                 self.replace_request(id, frame, &request.with("MemberId", successor.as_deref().unwrap_or("")))
             });

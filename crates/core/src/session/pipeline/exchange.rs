@@ -138,6 +138,8 @@ pub(crate) enum Asked {
     Coordinators,
     /// The answer to an earlier JoinGroup.
     EarlierJoin,
+    /// The other members of its group, after a failover.
+    LastCommits,
     /// A limit or a circuit breaker holds it.
     Admission,
     /// Leaders say whether its batches open their logs, or answer the first batch of their producer.

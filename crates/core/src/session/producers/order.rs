@@ -146,6 +146,7 @@ impl Session {
                 codes[number] = Some(code);
             }
         }
+        self.complain_of_batches(exchange, &codes);
         self.note_answers(id, codes.into_iter().enumerate().filter_map(|(at, code)| Some((at, code?))), now);
         Ok(())
     }

@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// Refuses the partitions whose open span is not on the active cluster: the topic was created again or has left the chain, or a replica has
-    /// taken over that ends before that span. So it does with a log that [awaits its end](Log::awaits_end).
+    /// taken over that ends before that span. So it does with a log that [awaits its end](Log::awaits_end), or its cluster.
     #[inline]
     pub(crate) fn refuse_misplaced(
         &mut self,
@@ -96,7 +96,8 @@ impl Session {
             let is_replaced = (!scan.no_response && logs.is_replaced(logs.clusters.home, name))
                 || logs.migrated.is_replaced(name, cluster);
             let is_table = !scan.no_response && logs.topics.is_table(name);
-            if !is_replaced && !is_table && logs.migrated.get(name).is_none() {
+            let is_waiting = logs.topics.is_waiting(name);
+            if !is_replaced && !is_table && !is_waiting && logs.migrated.get(name).is_none() {
                 continue;
             }
             for (number, partition) in numbers.zip(of_topic) {
@@ -104,7 +105,7 @@ impl Session {
                     matches!(scan.asked.get(number), Some(Asked::Section(of)) if of.cluster().is_foreign());
                 let is_stale = is_replaced
                     || (is_table && logs.logs.get(name, partition.index).is_some_and(Log::awaits_end));
-                let is_unfit = is_stale || is_behind(logs, cluster, name, partition.index);
+                let is_unfit = is_stale || is_waiting || is_behind(logs, cluster, name, partition.index);
                 if logs.logs.has_left(name) || (is_unfit && !is_elsewhere) {
                     partition.refused = partition.refused.or(NonZero::new(error::NOT_LEADER_OR_FOLLOWER));
                     topics.extend(is_stale.then(|| name.clone()));

@@ -53,6 +53,7 @@ const TRANSACTIONS: Collected = Collected::of(&[
     Key::END_TXN,
 ]);
 const CONSUMER_HEARTBEAT: Collected = Collected::of(&[Key::CONSUMER_GROUP_HEARTBEAT]);
+const JOIN: Collected = Collected::of(&[Key::JOIN_GROUP]);
 const COMMIT: Collected = Collected::of(&[Key::OFFSET_COMMIT]);
 const POSITIONS: Collected = COMMIT.and(&[Key::OFFSET_FETCH]);
 const WITH_GENERATION: Collected = Collected::of(&[Key::SYNC_GROUP, Key::HEARTBEAT, Key::OFFSET_COMMIT]);
@@ -128,6 +129,7 @@ impl Session {
         request.run_whole(TRANSACTIONS, |r| self.prepare_note(r, cx))?;
         request.run_whole(TRANSACTIONS, |r| self.check_transaction(r))?;
         request.run_whole(POSITIONS, |r| self.end_claims(r))?;
+        request.run(PRODUCE, |r| self.recognise_resent(r, cx))?;
         request.run(PRODUCE, |r| self.protect_batches(r, cx))?;
         request.run_whole(PROTECTED, |r| self.protect_answer(r, cx))?;
         request.run_whole(VALIDATION, |r| self.delay_validation(r))?;
@@ -148,6 +150,7 @@ impl Session {
         request: &mut Request<'_, impl Form>,
         cx: &Context<'_>,
     ) -> Result<(), Hold> {
+        request.run_whole(JOIN, |r| self.await_last_commits(r))?;
         request.run(PRODUCE, |r| self.hold_while_settling(r))?;
         // Before limits and breakers, so that they do not count a redirected batch.
         request.run(PRODUCE, |r| self.redirect(r, cx))?;

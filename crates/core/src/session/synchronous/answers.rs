@@ -1,6 +1,6 @@
 //! What a standby has to have for an answer. It is read from the frame that the client is about to get, so no way of making one is missed.
 
-use super::{CREATE_PARTITIONS, Entry, Held, notes, requests::DUPLICATE_SEQUENCE_NUMBER};
+use super::{CREATE_PARTITIONS, Entry, Held, notes, resent::DUPLICATE_SEQUENCE_NUMBER};
 use crate::{
     Now,
     limits::{SYNC_DECISION, SYNC_FETCH, SYNC_UNSTABLE_FETCH},
@@ -58,7 +58,15 @@ impl Session {
         entry: &Entry,
         now: Now,
     ) -> Result<Checked, Unchecked> {
-        let Some(synchronous) = self.synchronous().cloned() else { return Ok(Checked::Leaves) };
+        let Some(synchronous) = self.synchronous().cloned() else {
+            if !entry.duplicates.is_empty()
+                && let Some((mut answer, view)) = self.decoded_answer(id).ok().zip(self.view_of(id))
+            {
+                acknowledge(&mut answer, &entry.duplicates, &view.context());
+                self.replace_answer(id, &answer);
+            }
+            return Ok(Checked::Leaves);
+        };
         let exchange = self.exchange_of(id).ok_or(Unchecked::Unplaced)?;
         let (key, may_have_failed) = (exchange.rule.key, entry.is_unordered && !exchange.scan.has_succeeded);
         let is_alone = synchronous.awaited.is_empty() && !synchronous.refuses();

@@ -8,6 +8,7 @@ mod manifests;
 mod notes;
 mod replay;
 mod requests;
+mod resent;
 
 use super::{
     ExchangeId, Output, Session,
@@ -201,6 +202,13 @@ impl Session {
         };
         for marks in synchronous.awaited_marks() {
             for need in &held.needs {
+                match &*need.of.0.0 {
+                    topic if held.needs_standby && synchronous.refuses_topic(topic) => {
+                        return Outcome::Failed;
+                    }
+                    topic if synchronous.unprotected.get(topic) == Some(&false) => continue,
+                    _ => {}
+                }
                 let of = self.identified(need.of.0.clone());
                 if of.1 != need.of.1 && !need.of.1.is_nil() {
                     return Outcome::Failed;

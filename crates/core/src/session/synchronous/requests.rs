@@ -2,12 +2,8 @@
 
 use super::{Entry, REORDERING};
 use crate::{
-    log::{
-        Rule,
-        synchronous::{Partition, Synchronous},
-    },
+    log::synchronous::{Partition, Synchronous},
     observe::metrics::CloseReason,
-    producers::{openings::opening_id, order_guard::Producer},
     rules::{
         Context,
         request::{Scan, TopicRef},
@@ -17,8 +13,7 @@ use crate::{
         stages::{Form, Request, Stop, Verdict, Whole},
     },
 };
-use pointsman_wire::{ApiKey, BatchHeader, value::Struct};
-use smallvec::SmallVec;
+use pointsman_wire::{ApiKey, value::Struct};
 use std::num::NonZero;
 
 pub(crate) const CREATE_PARTITIONS: ApiKey = ApiKey(37);
@@ -34,12 +29,11 @@ pub(crate) const APIS: &[ApiKey] = &[
 ];
 
 const NOT_ENOUGH_REPLICAS: i16 = 19;
-pub(super) const DUPLICATE_SEQUENCE_NUMBER: i16 = 46;
 /// Where `IsolationLevel` stands in a ListOffsets, from version 2 on.
 const ISOLATION_AT: usize = 4;
 
 impl Session {
-    /// Notes a Produce with `acks=all`. Marks the batches as refused that the log has already, or that need a standby while none is in sync.
+    /// Notes a Produce with `acks=all`. Marks the batches as refused that need a standby while none is in sync.
     #[inline]
     pub(crate) fn protect_batches(
         &mut self,
@@ -51,7 +45,7 @@ impl Session {
                 return Err(Stop::Close(Close { reason: CloseReason::Switched, detail: REORDERING.into() }));
             }
             Some(synchronous) if !self.awaiting.is_exempt => {
-                self.note_batches(request, synchronous, cx);
+                self.note_batches(request, synchronous);
                 let is_unordered =
                     self.awaiting.entries.get(&request.id).is_some_and(|entry| entry.is_unordered);
                 self.awaiting.has_unordered = self.awaiting.has_unordered.max(Some(is_unordered));
@@ -64,12 +58,7 @@ impl Session {
         Ok(())
     }
 
-    fn note_batches(
-        &mut self,
-        request: &mut Request<'_, impl Form>,
-        synchronous: &Synchronous,
-        cx: &Context<'_>,
-    ) {
+    fn note_batches(&mut self, request: &mut Request<'_, impl Form>, synchronous: &Synchronous) {
         let id = request.id;
         let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
         // The journal has to know of a transaction's other topics too.
@@ -82,36 +71,18 @@ impl Session {
         {
             return;
         }
-        let mut batches = SmallVec::<[(usize, i32); 8]>::new();
-        request.form.each_batch(request.version, |number, records, _| {
-            batches.push((number, BatchHeader::parse(records).map_or(0, |header| header.records_count)));
-        });
-        for (number, count) in batches {
-            let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
-            let Some(&batch) = scan.partitions.get(number).filter(|of| of.refused.is_none()) else {
-                continue;
-            };
-            let topic = &scan.topics[batch.topic];
-            if !may_cover(synchronous, topic) {
-                continue;
-            }
-            let duplicate = topic.name.clone().zip(batch.producer).and_then(|(name, producer)| {
-                let partition = (name, batch.index);
-                let number = copied_number(synchronous, &partition, (producer, count), cx)?;
-                self.has_kept(&partition, number + i64::from(count)).then_some((partition, number))
-            });
-            let code = duplicate
-                .as_ref()
-                .map(|_| DUPLICATE_SEQUENCE_NUMBER)
-                .or(synchronous.refuses().then_some(NOT_ENOUGH_REPLICAS));
-            if let Some(exchange) = self.exchange(id) {
-                exchange.scan.partitions[number].refused = code.and_then(NonZero::new);
+        let (first, Some(exchange)) = (request.form.first(), self.pipeline.get_mut(id)) else { return };
+        let Scan { partitions, topics, .. } = &mut *exchange.scan;
+        for batch in partitions[first..]
+            .iter_mut()
+            .filter(|batch| batch.refused.is_none() && may_cover(synchronous, &topics[batch.topic]))
+        {
+            if synchronous.refuses_topic(topics[batch.topic].name.as_deref().unwrap_or_default()) {
+                batch.refused = NonZero::new(NOT_ENOUGH_REPLICAS);
             }
             // The commit of a transaction waits for its batches.
             if !batch.transactional {
-                let entry = self.awaiting.entries.entry(id).or_default();
-                entry.is_unordered |= batch.producer.is_none();
-                entry.duplicates.extend(duplicate);
+                self.awaiting.entries.entry(id).or_default().is_unordered |= batch.producer.is_none();
             }
         }
     }
@@ -171,7 +142,7 @@ impl Session {
 
 /// The name behind an id may become known later.
 fn may_cover(synchronous: &Synchronous, topic: &TopicRef) -> bool {
-    topic.name.as_ref().is_none_or(|name| synchronous.covers(name))
+    topic.name.as_ref().is_none_or(|name| synchronous.has_in_scope(name))
 }
 
 fn committer(scan: &Scan, cx: &Context<'_>) -> Option<i64> {
@@ -184,22 +155,4 @@ fn created(request: &Struct) -> Vec<Partition> {
     let topics =
         request.structs("Topics").filter(|_| !request.bool("validateOnly") && !request.bool("ValidateOnly"));
     topics.map(|topic| (topic.str("Name").into(), topic.i32("Count").max(1) - 1)).collect()
-}
-
-/// The number that the cluster of the former term has given a batch of so many records.
-fn copied_number(
-    synchronous: &Synchronous,
-    partition: &Partition,
-    (batch, count): (Producer, i32),
-    cx: &Context<'_>,
-) -> Option<i64> {
-    let is_older = cx.active.producer_ids.is_of_another_term(batch.id) && !batch.is_transactional;
-    let term = synchronous.term.checked_sub(1).filter(|_| is_older && Rule::Resend.holds())?;
-    let ids = cx.active.producer_ids.in_term(term);
-    let placement = cx.virtual_cluster.migrated().and_then(|all| all.get(&partition.0));
-    let upstream = placement.map_or_else(|| ids.upstream(batch.id), |of| ids.after_moves(batch.id, of.moves));
-    let find = |id, sequence| {
-        synchronous.recent.find(&(term, id, partition.clone()), (batch.epoch, sequence, count))
-    };
-    find(upstream, batch.sequence).or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
 }

@@ -40,6 +40,7 @@ pub(super) struct Rest {
 pub(super) fn is_current(link: &Link, log: &Log, tail: &Tail) -> bool {
     let (view, topology) = (link.view(), link.target.cluster.topology.load());
     tail.is_of(link.log(log).open())
+        && !link.is_unprotected(&log.0)
         && topology.topics.get(&log.0).is_some_and(|topic| view.topics.identity(topic) == tail.ids()[1])
         && !view.topics.awaits_deletion(link.target.id, &log.0)
 }
@@ -150,9 +151,7 @@ impl Rest {
             .map(|batch| batch.bytes.len())
             .sum();
         drop(fetched.records.split_to(copied));
-        if let Some((synchronous, _)) = &link.synchronous {
-            synchronous.recent.note(source, &tail.span(), &fetched, link.now());
-        }
+        link.around.recent.note(source, &tail.span(), &fetched, link.now());
         let (alias, before) = (|id| Some(transactions.get(&id)?.target.producer), cursor.offset);
         packed.append(&mut tail.unstable.pack(
             (&fetched, tail.offsets.clone()),

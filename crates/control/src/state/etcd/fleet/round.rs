@@ -259,7 +259,12 @@ impl Rounds {
                 let holder = serde_json::to_string(&self.space.own).unwrap_or_default();
                 self.txn(vec![created(&key, ABSENT)], vec![put_leased(&key, &holder, &self.lease)]).await?;
             }
-            Some(leader) if leader.lease == self.lease && !is_eligible => self.delete_own(&key).await?,
+            Some(leader) if leader.lease == self.lease && !is_eligible => {
+                tracing::info!(
+                    "this instance stops leading: another one has a newer state or more chains, or the roster excludes it"
+                );
+                self.delete_own(&key).await?;
+            }
             _ => return Ok(false),
         }
         Ok(true)

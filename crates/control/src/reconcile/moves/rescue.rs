@@ -1,0 +1,229 @@
+//! When a chain leaves a cluster that fails in part, and when it may return (`docs/decisions/0055-partial-outages.md`).
+
+use crate::{
+    clock::Clock,
+    reconcile::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler},
+};
+use pointsman_core::{
+    Now,
+    cluster::{
+        availability::{Cause, Trouble},
+        complaints::{TopicPartition, is_coordinator_log},
+        topology::is_cluster_local,
+    },
+    failover::{Input, Reason, Rescue},
+    fleet::AvailabilityVote,
+    limits::{FLAPPING, KAFKA_HEALS},
+};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How often `hold` doubles at most.
+const DOUBLINGS: usize = 7;
+
+impl Chain {
+    /// Whether a cluster has been healthy for too short a time to fail back to it. Each recent failure after a return doubles that time.
+    pub(in super::super) fn distrusts(&self, cluster: &ClusterMonitor, now: Now) -> bool {
+        let name = Some(&*cluster.config.name);
+        let since = |later_ms: u64, earlier_ms| Duration::from_millis(later_ms.saturating_sub(earlier_ms));
+        let moves = || self.switches.iter().filter(|switch| switch.from != switch.to);
+        let mut departures = moves().filter(|switch| switch.from.as_deref() == name);
+        let flaps = departures.clone().zip(moves().filter(|switch| switch.to.as_deref() == name)).take_while(
+            |(left, came)| {
+                (came.cause, left.cause) == (Some(Reason::Failback), Some(Reason::QuorumLost))
+                    && since(left.at_ms, came.at_ms) < FLAPPING
+            },
+        );
+        let hold = self.rules.hold * (1 << flaps.take(DOUBLINGS).count());
+        let healthy_since = self
+            .outage
+            .vetoed
+            .get(&cluster.config.name)
+            .copied()
+            .unwrap_or_default()
+            .max(cluster.health.verdict().since);
+        let is_recent = departures.next().is_some_and(|left| since(Clock::unix_ms(), left.at_ms) < hold);
+        self.rules.unavailable_after.is_some() && (is_recent || now <= healthy_since + hold)
+    }
+}
+
+impl Reconciler {
+    /// In each round: votes, and on the leader begins a rescue that is due.
+    pub(super) fn check_outage(&mut self, at: usize) {
+        let now = self.around.clock.now();
+        if now < self.chains[at].outage.due {
+            return;
+        }
+        (self.chains[at].outage.vote, self.chains[at].outage.due) =
+            (self.availability_vote(at), now + INTERVAL);
+        let vetoed = Vec::from_iter(
+            self.availability_votes(at).flatten().flat_map(|vote| vote.vetoes.keys().cloned()),
+        );
+        self.chains[at].outage.vetoed.extend(vetoed.into_iter().map(|standby| (standby, now + INTERVAL)));
+        let choice = self.is_stuck(at).then(|| self.rescue_target(at));
+        let obstacle = choice
+            .clone()
+            .and_then(Result::err)
+            .map(|why| format!("clients cannot work, and stay because {why}"));
+        let chain = &mut self.chains[at];
+        if let Some(why) = obstacle.as_ref().filter(|_| obstacle != chain.outage.obstacle) {
+            tracing::warn!(virtual_cluster = chain.id.name(), "{why}");
+        }
+        chain.outage.obstacle = obstacle;
+        if matches!(choice, Some(Ok(_))) {
+            self.step(at, Input::Timer);
+        }
+    }
+
+    /// What the machine has to know at its next step.
+    pub(in super::super) fn rescue(&self, at: usize) -> Rescue {
+        let (chain, now, is_stuck) = (&self.chains[at], self.around.clock.now(), self.is_stuck(at));
+        let is_impaired =
+            is_stuck || self.active_troubles(at).iter().any(|(_, trouble)| trouble.is_lasting(now));
+        if !is_impaired || !self.others().all(|(_, report)| report.knows_partial_outages) {
+            return Rescue::default();
+        }
+        let has_copier =
+            |name: &Arc<str>| chain.one_log.as_ref().is_some_and(|logs| logs.copiers.to(name).is_some());
+        let targets = Vec::from_iter(
+            chain
+                .clusters
+                .iter()
+                .filter(|name| chain.machine.can_fail_over_to(name) && has_copier(name))
+                .cloned(),
+        );
+        Rescue { due: self.rescue_target(at).ok().filter(|to| is_stuck && targets.contains(to)), targets }
+    }
+
+    /// Whether a rescue may soon follow. Answers that wait meanwhile are not the fault of a standby, which has to stay in sync for it.
+    pub(in super::super) fn expects_rescue(&self, at: usize) -> bool {
+        let Some(after) = self.chains[at].rules.unavailable_after else { return false };
+        let unreadable =
+            self.active_troubles(at).into_iter().filter(|(_, trouble)| !trouble.cause.is_readable());
+        unreadable
+            .map(|(_, trouble)| trouble.since)
+            .max()
+            .is_some_and(|since| self.around.clock.now() < since + after + 2 * KAFKA_HEALS)
+    }
+
+    fn monitor(&self, name: &Arc<str>) -> Option<&ClusterMonitor> {
+        self.clusters.iter().find(|cluster| cluster.config.name == *name)
+    }
+
+    /// Those of the active cluster that concern a replicated chain.
+    fn active_troubles(&self, at: usize) -> Vec<(&TopicPartition, &Trouble)> {
+        let chain = &self.chains[at];
+        let active = chain.serving().filter(|_| chain.wants_copies()).and_then(|name| self.monitor(name));
+        let Some(all) = active.map(|active| active.inspector.found.troubles()).filter(|all| !all.is_empty())
+        else {
+            return Vec::new();
+        };
+        let served = self.served_by(chain);
+        all.iter()
+            .filter(|((topic, _), _)| {
+                is_coordinator_log(topic) || (!is_cluster_local(topic) && served.has(topic))
+            })
+            .collect()
+    }
+
+    fn availability_vote(&self, at: usize) -> Option<AvailabilityVote> {
+        let (chain, troubles) = (&self.chains[at], self.active_troubles(at));
+        let (after, active) = (chain.rules.unavailable_after?, self.monitor(chain.serving()?)?);
+        let overdue = || {
+            troubles
+                .iter()
+                .filter(|(_, trouble)| trouble.stuck >= Some(after))
+                .map(|(_, trouble)| trouble.cause)
+        };
+        let standbys = chain
+            .clusters
+            .iter()
+            .filter(|name| **name != active.config.name)
+            .filter_map(|name| self.monitor(name));
+        Some(AvailabilityVote {
+            term: chain.machine.term(),
+            is_stuck: overdue().any(|cause| cause != Cause::OutOfReach),
+            is_cut_off: overdue().any(|cause| cause == Cause::OutOfReach),
+            misses_leader: troubles.iter().any(|(_, trouble)| trouble.cause == Cause::OutOfReach),
+            vetoes: standbys
+                .filter_map(|standby| Some((standby.config.name.clone(), self.veto(chain, active, standby)?)))
+                .collect(),
+        })
+    }
+
+    /// Why a standby could not serve the clients of this instance.
+    fn veto(&self, chain: &Chain, active: &ClusterMonitor, standby: &ClusterMonitor) -> Option<String> {
+        let [originals, copies] = [active, standby].map(|cluster| cluster.shared.topology.load());
+        let mut lacking =
+            BTreeSet::from_iter(standby.inspector.found.troubles().keys().map(|(topic, _)| topic));
+        if lacking.iter().any(|topic| is_coordinator_log(topic)) {
+            return Some("has unavailable coordinators".into());
+        }
+        // The copier creates all others, or they stop and must not hold back the rest.
+        lacking.extend(
+            originals
+                .topics
+                .keys()
+                .filter(|topic| !copies.topics.contains_key(*topic) && chain.copy.excludes(topic)),
+        );
+        lacking.first()?;
+        let (served, mut used) = (self.served_by(chain), active.inspector.found.doubted());
+        let (_, metrics) = self.around.metrics.iter().find(|(name, _)| chain.is_of(name))?;
+        metrics.open.visit(&mut |client| {
+            used.extend(client.topics.keys().filter(|topic| lacking.contains(topic)).cloned())
+        });
+        used.iter()
+            .find(|topic| lacking.contains(topic) && served.has(topic))
+            .map(|topic| format!("cannot serve topic {topic}"))
+    }
+
+    /// One for each instance with the chain; `None`: it has no vote on the present term.
+    fn availability_votes(&self, at: usize) -> impl Iterator<Item = Option<&AvailabilityVote>> {
+        let chain = &self.chains[at];
+        let others = self.others().filter(|(_, report)| report.chains.contains_key(chain.id.name()));
+        let all = others
+            .map(|(_, report)| report.availability.get(chain.id.name()))
+            .chain([chain.outage.vote.as_ref()]);
+        all.map(|vote| vote.filter(|vote| vote.term == chain.machine.term() && chain.serving().is_some()))
+    }
+
+    fn is_stuck(&self, at: usize) -> bool {
+        let votes = || self.availability_votes(at).flatten();
+        let is_agreed =
+            2 * votes().filter(|vote| vote.misses_leader).count() > self.availability_votes(at).count();
+        votes().any(|vote| vote.is_stuck || (vote.is_cut_off && is_agreed))
+    }
+
+    /// The first standby that can serve all that is in use, or why there is none.
+    fn rescue_target(&self, at: usize) -> Result<Arc<str>, String> {
+        let chain = &self.chains[at];
+        if !chain.rules.automatic {
+            return Err("failover.automatic is off".into());
+        } else if let Some(why) = self.store_fault(chain) {
+            return Err(why);
+        } else if self.availability_votes(at).any(|vote| vote.is_none()) {
+            return Err("not all instances have failover.unavailable_after".into());
+        }
+        let troubled = BTreeSet::from_iter(self.active_troubles(at).into_iter().map(|((topic, _), _)| topic));
+        let obstacle = |name: &Arc<str>| {
+            let copier = chain.one_log.as_ref().and_then(|logs| logs.copiers.to(name));
+            let Some(copies) = copier
+                .filter(|_| chain.machine.can_fail_over_to(name))
+                .map(|copier| copier.progress().topics)
+            else {
+                return Some("has no quorum, or is not in sync".into());
+            };
+            let mut healthy =
+                copies.iter().filter(|copy| !troubled.contains(&copy.topic) && copy.stopped_partitions == 0);
+            let behind = healthy.find(|copy| {
+                chain.in_sync_since(name).is_none() && copy.lag_seconds > chain.rules.catch_up.as_secs()
+            });
+            let veto = self.availability_votes(at).flatten().find_map(|vote| vote.vetoes.get(name).cloned());
+            veto.or(behind.map(|copy| format!("is behind with topic {}", copy.topic)))
+        };
+        let standbys = chain.clusters.iter().filter(|name| chain.machine.active() != Some(name));
+        let judged =
+            standbys.map(|name| obstacle(name).map_or(Ok(name.clone()), |why| Err(format!("{name} {why}"))));
+        judged.min_by_key(Result::is_err).unwrap_or_else(|| Err("the chain has no standby".into()))
+    }
+}

@@ -1,0 +1,198 @@
+//! Synchronous topics that lose their own protection, and wait after a failover (`docs/decisions/0056-protection-per-topic.md`).
+
+use crate::reconcile::{chain::Chain, chain_logs::ChainLogs, reconciler::Reconciler};
+use pointsman_core::{
+    failover::Command,
+    fleet::facts::Fact,
+    limits::EXCEPTED_TOPICS,
+    log::{
+        ClusterId,
+        standby::Flaw,
+        synchronous::{TopicInput, Transition},
+    },
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use tokio::sync::oneshot;
+
+/// Topics, each with a reason.
+type Behind = BTreeMap<Arc<str>, String>;
+
+impl ChainLogs {
+    /// Serves the waiting topics whose records are in their logs again, or whose cluster has left the chain. Returns whether there were any.
+    pub(super) fn release_waiting_topics(&mut self) -> bool {
+        let is_whole = |(topic, cluster): &(&Arc<str>, ClusterId)| {
+            let is_live = self.clusters().is_some_and(|clusters| clusters.is_live(*cluster));
+            let has_all =
+                self.logs().of(topic).unwrap_or_default().iter().all(|log| match log.places(*cluster) {
+                    Some(places) => places.diverged.is_none(),
+                    None => is_live,
+                });
+            has_all || !self.has_cluster(*cluster)
+        };
+        let released = Vec::from_iter(self.topics.waiting().filter(is_whole).map(|(topic, _)| topic.clone()));
+        for topic in &released {
+            tracing::info!("topic {topic} is served again");
+            Arc::make_mut(&mut self.topics).set_waiting(topic, None);
+        }
+        !released.is_empty()
+    }
+
+    /// Whether the last measurement has found a topic's copy on a standby complete. One that is gone has no flaw.
+    fn is_copied(&self, standby: ClusterId, topic: &Arc<str>) -> bool {
+        let copier = self.copiers.to(&self.name(standby));
+        copier.is_some_and(|copier| {
+            copier
+                .progress()
+                .topics
+                .iter()
+                .all(|copy| copy.topic != *topic || copy.flaw <= Some(Flaw::Commits))
+        })
+    }
+}
+
+impl Chain {
+    /// What a failover to a standby in sync means for the excepted topics.
+    pub(super) fn unprotected_words(&self) -> Option<String> {
+        let effect = if self.copy.synchronous.unclean_failover {
+            "may lack acknowledged records"
+        } else {
+            "wait for their cluster"
+        };
+        Some(format!(
+            "these topics are not in sync, and {effect}: {}",
+            listed(self.one_log.as_ref()?.sync.members.unprotected())?
+        ))
+    }
+
+    /// A forced switch to the active cluster serves the waiting topics. Returns what that gives up; `None`: the command is another one.
+    pub(in super::super) fn give_up_waiting(&mut self, command: &Command) -> Option<String> {
+        let is_meant =
+            matches!(command, Command::Switch { to, force: true, .. } if self.serving() == Some(to));
+        let logs = self.one_log.as_mut().filter(|logs| is_meant && !logs.is_switching())?;
+        let topics = Vec::from_iter(logs.topics.waiting().map(|(topic, _)| topic.clone()));
+        topics.iter().for_each(|topic| Arc::make_mut(&mut logs.topics).set_waiting(topic, None));
+        Some(format!(
+            "these topics go on without their uncopied records, which come late if their cluster returns and are lost otherwise: {}",
+            listed(topics.iter())?
+        ))
+    }
+
+    /// Whether a standby is still worth having without these topics. If most of those that could be copied are behind, it is at fault itself.
+    fn can_except(&self, standby: ClusterId, topics: &Behind) -> Option<bool> {
+        let logs = self.one_log.as_ref()?;
+        let (members, copier) = (&logs.sync.members, logs.copiers.to(&logs.name(standby))?);
+        let (known, copies) = (BTreeSet::from_iter(members.unprotected()), copier.progress().topics);
+        let new = BTreeSet::from_iter(topics.keys().filter(|topic| !known.contains(topic)));
+        let mut others = members.awaited().filter(|other| *other != standby);
+        let is_protected_elsewhere = others.any(|other| new.iter().any(|topic| logs.is_copied(other, topic)));
+        let stopped = BTreeSet::from_iter(copier.stopped_topics());
+        let possible = copies
+            .iter()
+            .map(|copy| &copy.topic)
+            .filter(|topic| self.copy.is_synchronous(topic) && !stopped.contains(*topic));
+        let (behind, well): (Vec<_>, Vec<_>) =
+            possible.partition(|topic| known.contains(topic) || new.contains(topic));
+        Some(
+            new.is_empty()
+                || (!is_protected_elsewhere
+                    && known.len() + new.len() <= EXCEPTED_TOPICS
+                    && behind.len().max(1) <= well.len()),
+        )
+    }
+}
+
+impl Reconciler {
+    /// Takes the vote of a copier on any instance.
+    pub(super) fn on_topics_behind(&mut self, at: usize, (standby, term): (ClusterId, u32), topics: Behind) {
+        let (follows, is_known) =
+            (self.follows(), self.others().all(|(_, report)| report.knows_partial_outages));
+        let Some(logs) = &mut self.chains[at].one_log else { return };
+        let Some(journal) = logs.journal().filter(|_| follows) else {
+            return logs.sync.topics_behind.entry((standby, term)).or_default().extend(topics);
+        };
+        for (topic, why) in topics {
+            journal.note(if is_known {
+                Fact::TopicOverdue(term, standby.0, topic, why.into())
+            } else {
+                Fact::Overdue(term, standby.0, why.into())
+            });
+        }
+    }
+
+    /// On the leader: decides about those votes.
+    pub(super) fn except_topics(&mut self, at: usize) {
+        let is_known = self.others().all(|(_, report)| report.knows_partial_outages);
+        let chain = &mut self.chains[at];
+        let Some(logs) = &mut chain.one_log else { return };
+        let (mut votes, mut has_changed) = (std::mem::take(&mut logs.sync.topics_behind), false);
+        for (standby, topic) in
+            logs.sync.emptied.drain(..).filter(|(_, topic)| chain.copy.is_synchronous(topic))
+        {
+            let why = format!("it has lost its copy of topic {topic}");
+            votes.entry((standby, chain.machine.term())).or_default().insert(topic, why);
+        }
+        votes.retain(|(_, term), _| *term == chain.machine.term());
+        for (key @ (standby, _), mut topics) in votes {
+            let can_except = is_known && chain.can_except(standby, &topics) == Some(true);
+            let Some(ChainLogs { sync, .. }) = &mut chain.one_log else { return };
+            if !can_except {
+                sync.behind.extend(topics.pop_first().map(|(_, why)| (key, why)));
+                continue;
+            }
+            for (topic, why) in topics {
+                let transition = sync.members.step_topic(
+                    &topic,
+                    TopicInput::Behind { publishes_first: self.fleet.is_none() },
+                    self.generation + 1,
+                );
+                if transition == Some(Transition::Left) {
+                    tracing::warn!(virtual_cluster = chain.id.name(), "topic {topic} is not in sync: {why}");
+                }
+                has_changed |= transition.is_some();
+            }
+        }
+        if has_changed {
+            self.amending.hurry(self.around.clock.now());
+            self.decide();
+        }
+    }
+
+    /// On the leader: takes a step of topics back into sync. The reply follows when all instances have it.
+    pub(super) fn include_topics(
+        &mut self,
+        at: usize,
+        topics: &[Arc<str>],
+        input: TopicInput,
+        reply: oneshot::Sender<u64>,
+    ) {
+        let (Chain { id, one_log: Some(logs), .. }, mut has_changed) = (&mut self.chains[at], false) else {
+            return;
+        };
+        for topic in topics {
+            let is_due = input != TopicInput::Await
+                || logs.sync.members.awaited().all(|standby| logs.is_copied(standby, topic));
+            let transition =
+                is_due.then(|| logs.sync.members.step_topic(topic, input, self.generation + 1)).flatten();
+            if transition == Some(Transition::Joined) {
+                tracing::info!(virtual_cluster = id.name(), "topic {topic} is in sync");
+            }
+            has_changed |= transition.is_some();
+        }
+        if has_changed {
+            logs.sync.confirming.push((self.generation + 1, reply));
+            self.decide();
+        }
+    }
+}
+
+/// The first ten, and the number of the others; `None`: there are none.
+fn listed<'a>(mut topics: impl Iterator<Item = &'a Arc<str>>) -> Option<String> {
+    let first = Vec::from_iter(topics.by_ref().take(10).map(|topic| &**topic)).join(", ");
+    match topics.count() {
+        0 => Some(first).filter(|text| !text.is_empty()),
+        more => Some(format!("{first} and {more} more")),
+    }
+}

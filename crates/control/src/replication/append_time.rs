@@ -1,0 +1,73 @@
+//! The copy of a `LogAppendTime` topic has `CreateTime`, so that it keeps its timestamps. That has to end before clients write there.
+
+use super::{
+    brokers::Brokers,
+    link::{Fault, Side},
+};
+use pointsman_core::{
+    limits::SETTLE_WAIT,
+    log::{
+        Topics,
+        settings::{APPEND_TIME, TIMESTAMP_TYPE},
+    },
+};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// A controller takes 10,000 changes in one request.
+const AT_ONCE: usize = 2_000;
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// Records the change in the ledgers of a move, and returns the work. The copy has to end first.
+pub(crate) fn restore_append_time(
+    target: Side,
+    stored: &mut Topics,
+) -> impl Future<Output = ()> + Send + use<> {
+    let (mut topics, topology) = (Vec::new(), target.cluster.topology.load());
+    for (topic, before) in stored.ledgers_with(APPEND_TIME) {
+        if before.wanted(TIMESTAMP_TYPE) == Some(APPEND_TIME)
+            && before.knows(target.id)
+            && topology.topics.contains_key(&topic)
+        {
+            let mut after = before.clone();
+            after.note_write(target.id, TIMESTAMP_TYPE, APPEND_TIME);
+            stored.replace_ledger(&topic, Some(&before), &after);
+            topics.push(topic);
+        }
+    }
+    Box::pin(async move {
+        let outcome = timeout(SETTLE_WAIT, write(&target, &topics)).await;
+        if let Err(fault) = outcome.unwrap_or_else(|_| Err(target.transient("a broker does not answer"))) {
+            tracing::warn!(
+                "records may keep their producers' timestamps until topics have LogAppendTime again: {}",
+                fault.words()
+            );
+        }
+    })
+}
+
+/// Ends when each broker shows the last change.
+async fn write(target: &Side, topics: &[Arc<str>]) -> Result<(), Fault> {
+    let (Some(last), mut brokers) = (topics.last_chunk::<1>(), Brokers::new(target)) else { return Ok(()) };
+    for some in topics.chunks(AT_ONCE) {
+        let (side, mut admin) = brokers.controller().await?;
+        let names = Vec::from_iter(some.iter().map(|topic| &**topic));
+        side.ask(admin.alter_all(&names, &[(TIMESTAMP_TYPE, Some(APPEND_TIME))])).await?;
+    }
+    for node in target.nodes() {
+        let (side, mut admin) = brokers.admin(node).await?;
+        loop {
+            let found = side.ask(admin.settings(last, Some(&[TIMESTAMP_TYPE]))).await?;
+            if found
+                .iter()
+                .flat_map(|(_, settings)| settings)
+                .flatten()
+                .any(|setting| setting.value.as_deref() == Some(APPEND_TIME))
+            {
+                break;
+            }
+            sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
