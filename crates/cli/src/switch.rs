@@ -44,7 +44,7 @@ pub(crate) fn run(args: &SwitchArgs) -> Result<String, Error> {
     list(&decided["warnings"]).iter().for_each(|warning| eprintln!("pointsman: {}", text(warning)));
     if decided["to"].is_null() {
         let active = decided["from"].as_str().unwrap_or("no cluster");
-        let what = if args.force { "all topics are served" } else { "automatic again" };
+        let what = if args.give_up_waiting { "all topics are served" } else { "automatic again" };
         return Ok(format!("{name}: {what}; {active} is active"));
     }
     loop {
@@ -68,8 +68,8 @@ pub(crate) fn run(args: &SwitchArgs) -> Result<String, Error> {
 
 /// The body of the request.
 fn wish(to: &str, args: &SwitchArgs) -> Value {
-    let SwitchArgs { force, accept_differences, dry_run, chain, reason, .. } = args;
-    let optional = json!({ "accept_differences": accept_differences, "dry_run": dry_run, "chain": chain, "reason": reason });
+    let SwitchArgs { force, accept_differences, give_up_waiting, dry_run, chain, reason, .. } = args;
+    let optional = json!({ "accept_differences": accept_differences, "give_up_waiting": give_up_waiting, "dry_run": dry_run, "chain": chain, "reason": reason });
     [("to".into(), to.into()), ("force".into(), (*force).into())]
         .into_iter()
         .chain(given(&optional))

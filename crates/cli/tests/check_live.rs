@@ -84,7 +84,7 @@ async fn what_the_copier_adds_is_no_fault_unless_it_is_excluded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn records_on_a_standby_and_log_append_time_are_faults_of_a_copy() {
+async fn records_on_a_standby_are_a_fault_of_a_copy_and_log_append_time_is_none() {
     let (primary, secondary) = (ground::start("primary").await, ground::start("secondary").await);
     primary.create_topic("stamped", 1, 2, &[("message.timestamp.type", "LogAppendTime")]).expect("a topic");
     ground::produce(ClientConfig::new([secondary.addresses()[0].to_string()]), "own", 3).await;
@@ -92,9 +92,11 @@ async fn records_on_a_standby_and_log_append_time_are_faults_of_a_copy() {
     let (code, printed) = check_copies([&primary, &secondary], "");
 
     assert_eq!(code, Some(1), "{printed}");
-    for (words, topic) in [("b has records of its own", ": orders"), ("LogAppendTime", ": stamped")] {
-        assert!(printed.lines().any(|line| line.contains(words) && line.ends_with(topic)), "{printed}");
-    }
+    assert!(
+        printed.lines().any(|line| line.contains("b has records of its own") && line.ends_with(": orders")),
+        "{printed}"
+    );
+    assert!(!printed.contains("LogAppendTime"), "{printed}");
 }
 
 /// Answers everything with an alert, as a TLS server answers a bad handshake.

@@ -174,13 +174,13 @@ async fn swapped_clusters_and_those_of_another_pointsman_give_a_warning() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_topic_that_cannot_be_copied_is_reported_with_the_written_file() {
     let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
-    a.create_topic("stamped", 1, 1, &[("message.timestamp.type", "LogAppendTime")]).expect("a topic");
+    a.create_topic("wider", 1, 1, &[]).and_then(|()| b.create_topic("wider", 2, 1, &[])).expect("a topic");
     Files::make(Path::new(BINARY), desk.dir()).expect("certificates and a user");
 
     let printed =
         desk.init([&a, &b], "--cert-file 127.0.0.1.pem --key-file 127.0.0.1.key --users-file users.scram", 3);
 
-    assert!(printed.contains("exclude them: stamped"), "{printed}");
+    assert!(printed.contains("wider"), "{printed}");
     assert!(desk.read("pointsman.yaml").contains("users_file"));
     assert_eq!(desk.command("check -c pointsman.yaml").0, Some(0));
 }

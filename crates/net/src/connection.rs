@@ -131,7 +131,7 @@ impl Connection {
     ) -> Self {
         let now = shared.now();
         Self {
-            losses: shared.permit.as_ref().map_or(0, |permit| permit.0.losses()),
+            losses: shared.losses(),
             silence_at: Now::MAX,
             shared,
             worker,

@@ -32,6 +32,11 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// See [`Permit::losses`](pointsman_core::fleet::Permit::losses).
+    pub(crate) fn losses(&self) -> u64 {
+        self.permit.as_ref().map_or(0, |permit| permit.0.losses())
+    }
+
     /// What connections may do now.
     #[inline]
     pub(crate) fn permission(&self) -> Permission {

@@ -283,6 +283,11 @@ impl Cluster {
         self.shared.change(|world| world.injected.push(injected));
     }
 
+    /// Ends all of that.
+    pub fn clear_injected(&self) {
+        self.shared.change(|world| world.injected.clear());
+    }
+
     /// Makes a topic without asking any broker.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use crate::{
     applications::READERS,
     change::{At, Change, LONG, SHORT},
-    plan::{self, Ending, Event, Fault, Plant, Step},
+    plan::{self, Ending, Event, Fault, Impairment, Plant, Step},
     setup::{self, Setup, Synchronous},
 };
 use pointsman_testkit::rng::Rng;
@@ -228,6 +228,31 @@ const WORLD: &[Case] = &[
     case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
 ];
 
+/// With the keys that `init` writes. Each has to pass.
+const PARTIAL: &[Case] = &[
+    case("below-minimum", |usual| patient(usual, 5), &[impair(Impairment::BelowMinimum), SWITCH]),
+    case(
+        "leaderless",
+        |usual| Setup { replicas: 1, ..patient(usual, 3) },
+        &[impair(Impairment::Leaderless), SWITCH],
+    ),
+    case("no-produce", |usual| patient(usual, 3), &[impair(Impairment::Mute), SWITCH]),
+    case(
+        "transactions-below-minimum",
+        |usual| Setup { has_transactions: true, ..patient(usual, 5) },
+        &[impair(Impairment::BelowMinimum)],
+    ),
+    case("stalls", |usual| patient(usual, 1), &[Step::of(Event::StandStill); 3]),
+    case("maintenance", |usual| patient(usual, 3), &[Step::of(Event::Maintain)]),
+    case("append-time", |usual| patient(usual, 1), &[Step::of(Event::AppendTime), SWITCH, DESTROY]),
+    case(
+        "unprotected-topic",
+        |usual| Setup { synchronous: Some(Synchronous::Clean), ..patient(usual, 1) },
+        &[Step::of(Event::LoseUnprotected), SWITCH],
+    ),
+    case("silent-site", |usual| patient(usual, 1).with_peers(false), &[lose(Ending::SilentSite), RETURN]),
+];
+
 /// Planted faults, and those that Pointsman still has. `tests/seeds.rs` says what the judge has to find in each.
 const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
@@ -259,20 +284,25 @@ const FAILING: &[Case] = &[
 ];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
-    RARE.iter().chain(WORLD).chain(FAILING)
+    RARE.iter().chain(WORLD).chain(PARTIAL).chain(FAILING)
 }
 
 impl Case {
     /// The usual set-up is one instance with an asynchronous chain and transactions.
     ///
-    /// With the world, odd seeds are synchronous, and the last two of each four have a fleet with peers.
+    /// With the world or partial outages, odd seeds are synchronous, and the last two of each four have a fleet with peers.
     pub(crate) fn draw(&self, seed: u64, rng: &mut Rng) -> (Setup, Vec<Step>) {
         let drawn = Setup::draw(setup::REPLICATED, rng);
         let chains = vec![&setup::CHAINS[0][..]];
         let usual = Setup { instances: 1, chains, has_transactions: true, fails_back: false, ..drawn };
         let setup = (self.setup)(usual);
+        let is_synchronous = seed % 2 == 1 || setup.synchronous.is_some();
         (
-            if setup.has_world { setup.varied(seed % 2 == 1, seed % 4 >= 2) } else { setup },
+            if setup.has_world || setup.is_patient {
+                setup.varied(is_synchronous, seed % 4 >= 2)
+            } else {
+                setup
+            },
             self.steps.to_vec(),
         )
     }
@@ -288,6 +318,14 @@ fn plain(usual: Setup) -> Setup {
 
 fn world(usual: Setup) -> Setup {
     Setup { has_world: true, has_large_records: false, ..plain(usual) }
+}
+
+fn patient(usual: Setup, brokers: u16) -> Setup {
+    Setup { is_patient: true, brokers, has_large_records: false, ..plain(usual) }
+}
+
+const fn impair(how: Impairment) -> Step {
+    Step::of(Event::Impair(how))
 }
 
 fn long_transactions(usual: Setup) -> Setup {

@@ -64,6 +64,16 @@ pub(crate) enum Event {
     LoseCommitAnswer,
     /// A topic gets its first records, and the standby refuses just the first batch of their copy.
     RefuseFirstCopy,
+    /// The active cluster fails in part, and is repaired when the chain has left it.
+    Impair(Impairment),
+    /// The active cluster stands still for 3 s, which must move nobody.
+    StandStill,
+    /// Rolling restarts of both clusters and a long crash of one broker, which must move nobody.
+    Maintain,
+    /// The standby refuses the copy of `orders`, and the active cluster is lost for a while.
+    LoseUnprotected,
+    /// The topic `orders` gets `LogAppendTime`.
+    AppendTime,
     World(Change),
     /// A fault of which the judge is not told, and that it has to find.
     Plant(Plant),
@@ -71,6 +81,17 @@ pub(crate) enum Event {
     Partition {
         chain: usize,
     },
+}
+
+/// How a cluster with quorum fails its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Impairment {
+    /// Two of five brokers die, with replicas of one partition.
+    BelowMinimum,
+    /// The only replica of a partition dies.
+    Leaderless,
+    /// A broker answers no Produce.
+    Mute,
 }
 
 /// How a cluster is lost.
@@ -83,6 +104,8 @@ pub(crate) enum Ending {
     Sudden,
     /// It stops answering.
     Hangs,
+    /// The same, together with the leader of the fleet and a member of etcd.
+    SilentSite,
     /// Its records are gone. An empty cluster replaces it, or none.
     Destroyed,
 }

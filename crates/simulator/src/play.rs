@@ -2,6 +2,7 @@
 
 mod evidence;
 mod outages;
+mod partial;
 mod positions;
 mod world;
 
@@ -177,6 +178,11 @@ impl Play {
                 Ok(())
             }
             Event::World(change) => self.change(change, step),
+            Event::Impair(how) => self.impair(how, step),
+            Event::StandStill => self.stand_still(),
+            Event::Maintain => self.maintain(),
+            Event::LoseUnprotected => self.lose_unprotected(),
+            Event::AppendTime => self.set_append_time(),
             Event::Plant(plant) => self.plant(plant),
             Event::Migrate => self.migrate(step),
             Event::Reset => self.reset(step),
@@ -332,7 +338,7 @@ impl Play {
     fn open_topics(&mut self, steps: &[Step]) {
         let Stage { rng, setup, .. } = &mut self.stage;
         let has = |is_meant: fn(Event) -> bool| steps.iter().any(|step| is_meant(step.event));
-        let has_all = setup.is_long || rng.chance(5);
+        let has_all = setup.is_long || setup.is_patient || rng.chance(5);
         let has_orders =
             has(|event| matches!(event, Event::Migrate | Event::Reset | Event::Exclude | Event::Plant(_)))
                 || rng.chance(40);

@@ -64,6 +64,10 @@ pub(crate) struct Setup {
     /// The names of each chain's clusters.
     pub(crate) chains: Vec<&'static [&'static str]>,
     pub(crate) brokers: u16,
+    /// The most that a partition has.
+    pub(crate) replicas: u16,
+    /// With the keys for stalls and partial outages that `init` writes.
+    pub(crate) is_patient: bool,
     pub(crate) is_one_log: bool,
     /// With `replication: asynchronous`.
     pub(crate) is_replicated: bool,
@@ -261,6 +265,8 @@ impl Setup {
             is_long,
             is_replicated: is_replicated && !turns_replication_on,
             turns_replication_on,
+            replicas: 3,
+            is_patient: false,
             excludes_orders: false,
             has_long_transactions: false,
             is_lagging: false,
@@ -408,10 +414,11 @@ impl Setup {
         };
         let hold = self.scaled(Duration::from_secs(2));
         let wait = if self.has_long_transactions { ", transaction_wait: 200ms" } else { "" };
+        let rescue = if self.is_patient { ", unavailable_after: 20s" } else { "" };
         let failback = if self.fails_back { "automatic" } else { "manual" };
         format!(
             "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-             listen: {host}:{first}-{last}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?}{wait} }}\n{}",
+             listen: {host}:{first}-{last}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?}{wait}{rescue} }}\n{}",
             self.routes()
         )
     }
@@ -422,7 +429,9 @@ impl Setup {
 
     fn cluster_line(&self, name: &str) -> String {
         let servers = self.servers(name);
-        let health = if self.is_long {
+        let health = if self.is_patient {
+            ", health: { unhealthy_after: 32, edge_interval: 250ms }"
+        } else if self.is_long {
             ""
         } else if self.is_lean() {
             ", health: { interval: 1500ms, timeout: 600ms, unhealthy_after: 1, healthy_after: 1 }"

@@ -82,6 +82,7 @@ impl Stage {
         let retention = TOMBSTONES.as_millis().to_string();
         let mut settings = vec![("cleanup.policy", if is_table { "compact" } else { "delete" })];
         settings.extend(self.setup.expires_tombstones().then_some(("delete.retention.ms", &*retention)));
+        settings.extend((self.setup.replicas == 1).then_some(("min.insync.replicas", "1")));
         // Only `orders` follows the defaults of the brokers.
         settings.extend((self.setup.has_world && name != "orders").then_some(("retention.ms", "-1")));
         for on in self.setup.chains[chain] {
@@ -90,7 +91,7 @@ impl Stage {
                 self.clusters[on].create_topic(
                     &self.real(name),
                     partitions.into(),
-                    self.setup.brokers.into(),
+                    self.setup.brokers.min(self.setup.replicas).into(),
                     &settings,
                 )?;
             }
@@ -206,7 +207,7 @@ impl Stage {
         Ok(())
     }
 
-    fn restart_brokers(&mut self, name: &str) -> Result<(), String> {
+    pub(crate) fn restart_brokers(&mut self, name: &str) -> Result<(), String> {
         let cluster = self.clusters[name].clone();
         complete(&mut self.machine, name, async move {
             for (broker, state) in cluster.states().into_iter().enumerate() {

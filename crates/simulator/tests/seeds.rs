@@ -88,6 +88,33 @@ fn rare_coincidences_have_no_violation() {
 }
 
 #[test]
+fn some_partial_outages_have_no_violation() {
+    for day in
+        ["below-minimum --seed 0", "leaderless --seed 1", "stalls --seed 0", "unprotected-topic --seed 1"]
+    {
+        simulate(&format!("--case {day}"));
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn no_partial_outage_has_a_violation() {
+    for case in [
+        "below-minimum",
+        "leaderless",
+        "no-produce",
+        "transactions-below-minimum",
+        "stalls",
+        "maintenance",
+        "append-time",
+        "unprotected-topic",
+        "silent-site",
+    ] {
+        simulate(&format!("--case {case} --seeds 0..4"));
+    }
+}
+
+#[test]
 fn some_changes_on_the_clusters_have_no_violation() {
     for case in
         ["retention-raised-in-an-outage", "lost-tail", "direct-writer", "unclean-election", "fetch-quota"]
@@ -228,6 +255,8 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Topic => (synchronous, "is missing"),
         Rule::Continuity => (synchronous, "follows a jump"),
         Rule::Resend => (synchronous, "is a duplicate"),
+        Rule::Rescue => (Case("below-minimum"), DUPLICATE),
+        Rule::Waiting => (Case("unprotected-topic"), "order"),
         Rule::Progress => (asynchronous, UNCOPIED),
         Rule::Address => (asynchronous, STOPPED),
         Rule::Stray => (Case("write-after-a-switch"), DUPLICATE),

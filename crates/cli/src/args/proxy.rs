@@ -112,6 +112,9 @@ pub(crate) struct SwitchArgs {
     /// Switch even if the cluster lacks topics that clients use, or has them with another number of partitions
     #[arg(long)]
     pub(crate) accept_differences: bool,
+    /// With --force, to the active cluster: serve the topics that wait for a lost one, without their uncopied records.
+    #[arg(long, requires = "force", conflicts_with = "dry_run")]
+    pub(crate) give_up_waiting: bool,
     /// Switch even if the cluster has no quorum, without waiting for anything and without comparing topics
     #[arg(long)]
     pub(crate) force: bool,

@@ -48,7 +48,7 @@ pub(super) fn render_protection(of: &Value, now_ms: u64, table: &mut Table) {
         ));
     }
     for topic in list(&of["waiting_topics"]) {
-        let remedy = "a switch to the active one with --force gives up its uncopied records";
+        let remedy = "a switch to the active one with --force --give-up-waiting serves it without its uncopied records";
         table.push(Line::new(
             format!("    topic {} waits for its cluster; {remedy}", text(topic)),
             Colour::Bad,

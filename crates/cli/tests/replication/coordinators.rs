@@ -79,9 +79,7 @@ fn a_reset_does_not_need_the_copies_of_a_former_chain() {
 #[test]
 fn a_reset_needs_a_standby_that_has_served_an_uncopied_topic() {
     let world = World::new(2);
-    for cluster in &world.direct {
-        cluster.create(TABLE.0, 1, &[("message.timestamp.type", "LogAppendTime")]);
-    }
+    world.create_uncopyable(TABLE);
     world.direct[PRIMARY].write(TABLE, "a=1");
     let world = world.start();
     world.write_copied(ORDERS, "a b c");

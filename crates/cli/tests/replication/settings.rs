@@ -388,9 +388,9 @@ fn a_fleet_on_apache_kafka_copies_intent_and_no_adaptation() {
     world.client.set(ORDERS.0, "message.timestamp.type", "LogAppendTime");
     let old = Record { timestamp: 1, ..Record::now(None, Some(Bytes::from_static(b"stamped"))) };
     world.client.produce(ORDERS, encode(&[old], Stamp::NONE), None);
-    world.until_stopped(ORDERS, "");
+    world.direct[SECONDARY].until_read(ORDERS, "a b c stamped");
     let [original, copy] = [PRIMARY, SECONDARY].map(|at| world.direct[at].timestamps(ORDERS));
-    assert!(copy.len() >= 3 && original.starts_with(&copy) && original[3] > 1, "{original:?} {copy:?}");
+    assert!(original == copy && original[3] > 1, "{original:?} {copy:?}");
 }
 
 #[test]

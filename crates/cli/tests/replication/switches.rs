@@ -52,20 +52,20 @@ fn planned_switches_leave_no_gap_and_reverse_the_copy() {
 
 #[test]
 fn a_failover_works_in_every_state_of_a_copy() {
-    let (world, long, stamped) = (World::new(2), ("long", 0), ("stamped", 0));
-    world.direct[PRIMARY].create(stamped.0, 1, &[("message.timestamp.type", "LogAppendTime")]);
+    let (world, long, occupied) = (World::new(2), ("long", 0), ("occupied", 0));
+    world.create_uncopyable(occupied);
     world.direct[PRIMARY].create(long.0, 1, &[]);
     world.direct[PRIMARY].write(long, &["a"; 11_000].join(" "));
     world.stall(SECONDARY, long);
     let world = world.start();
     world.write_copied(ORDERS, "a");
-    world.until_stopped(stamped, "message.timestamp.type");
+    world.until_stopped(occupied, "records of its own");
     world.until_reported(SECONDARY, long, &json!({ "state": "first_copy", "lag_records": 11_000 }));
     until_eq(|| world.has(SECONDARY, long), &true);
 
     world.fail_over();
 
-    for (partition, expected) in [(ORDERS, "a new"), (long, "new"), (stamped, "new")] {
+    for (partition, expected) in [(ORDERS, "a new"), (long, "new"), (occupied, "own=1 new")] {
         world.client.write(partition, "new");
         assert_eq!(world.direct[SECONDARY].read(partition), expected);
     }

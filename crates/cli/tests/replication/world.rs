@@ -146,6 +146,13 @@ impl World {
         self.direct.iter().for_each(|cluster| cluster.until_read(to, words));
     }
 
+    /// Creates a topic that cannot be copied, because the standby has a record of its own there.
+    pub(super) fn create_uncopyable(&self, partition @ (topic, _): Partition<'_>) {
+        self.direct[SECONDARY].create(topic, 1, &[]);
+        self.direct[SECONDARY].write(partition, "own=1");
+        self.direct[PRIMARY].create(topic, 1, &[]);
+    }
+
     /// The standby takes no copies of this topic until the next failover.
     pub(super) fn stall(&self, standby: usize, (topic, _): Partition<'_>) {
         self.clusters[standby].refuse_produces(Some(topic));

@@ -47,6 +47,9 @@ pub(super) struct Body {
     /// Switch even if topics differ.
     #[serde(default)]
     accept_differences: bool,
+    /// With force, to the active cluster: serve the topics that wait for a lost one, without their uncopied records.
+    #[serde(default)]
+    give_up_waiting: bool,
     /// Only preview the switch.
     #[serde(default)]
     dry_run: bool,
@@ -100,7 +103,7 @@ pub(super) async fn switch(
         Ok(parsed) => parsed,
         Err(error) => return bad_body(&error.to_string()),
     };
-    let Body { to, chain, force, seen, accept_differences, dry_run, reason } = parsed;
+    let Body { to, chain, force, seen, accept_differences, give_up_waiting, dry_run, reason } = parsed;
     if reason.as_ref().is_some_and(|r| r.len() > MAX_REASON || r.chars().any(char::is_control)) {
         return bad_body(&format!("expected a reason of one line and at most {MAX_REASON} bytes"));
     }
@@ -108,7 +111,15 @@ pub(super) async fn switch(
     run_command(
         &api,
         name,
-        Order { command, chain, accept_differences, dry_run, reason, caller: caller.description() },
+        Order {
+            command,
+            chain,
+            accept_differences,
+            give_up_waiting,
+            dry_run,
+            reason,
+            caller: caller.description(),
+        },
     )
     .await
 }
@@ -170,8 +181,12 @@ pub(super) fn parameters(order: &Order) -> Value {
     let mut asked = json!({});
     if let Command::Switch { to, force, .. } = &order.command {
         asked["to"] = (&**to).into();
-        let flags =
-            [("force", *force), ("accept_differences", order.accept_differences), ("dry_run", order.dry_run)];
+        let flags = [
+            ("force", *force),
+            ("accept_differences", order.accept_differences),
+            ("give_up_waiting", order.give_up_waiting),
+            ("dry_run", order.dry_run),
+        ];
         flags.into_iter().filter(|(_, set)| *set).for_each(|(key, _)| asked[key] = true.into());
     }
     if let Some(chain) = &order.chain {

@@ -108,6 +108,8 @@ pub struct Order {
     pub chain: Option<Arc<str>>,
     /// Allows a switch to a cluster that lacks topics that clients use, or has a different number of partitions.
     pub accept_differences: bool,
+    /// A forced switch to the active cluster serves the topics that wait for a lost one.
+    pub give_up_waiting: bool,
     /// Only previews the switch.
     pub dry_run: bool,
     /// The reason of the operator, for the history.
@@ -118,7 +120,15 @@ pub struct Order {
 
 impl From<Command> for Order {
     fn from(command: Command) -> Self {
-        Self { command, chain: None, accept_differences: false, dry_run: false, reason: None, caller: None }
+        Self {
+            command,
+            chain: None,
+            accept_differences: false,
+            give_up_waiting: false,
+            dry_run: false,
+            reason: None,
+            caller: None,
+        }
     }
 }
 

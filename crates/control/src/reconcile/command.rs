@@ -17,7 +17,9 @@ impl Reconciler {
         let id = chain.id.clone();
         let (caller, reason) = (order.caller.as_deref(), order.reason.as_deref());
         tracing::info!(virtual_cluster = id.name(), caller, reason, "command: {}", order.command);
-        if let Some(loss) = chain.give_up_waiting(&order.command) {
+        if order.give_up_waiting
+            && let Some(loss) = chain.give_up_waiting(&order.command)
+        {
             tracing::warn!(virtual_cluster = id.name(), "{loss}");
             let (generation, chain) = (self.decide(), id.own_name().map(Into::into));
             return Ok(Decision { generation, chain, from, to: None, warnings: vec![loss], preview: None });

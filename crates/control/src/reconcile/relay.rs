@@ -198,6 +198,7 @@ mod tests {
         let taken = (0..=FLEET_COMMANDS).filter_map(|_| relay.ask(usage(channel().0), true, Now::ZERO));
         assert_eq!(taken.count(), FLEET_COMMANDS);
         let failback = Forwarded {
+            give_up_waiting: false,
             election: 0,
             chain: "main".into(),
             command: Command::Failback,

@@ -36,8 +36,14 @@ pub(crate) fn restore_append_time(
         }
     }
     Box::pin(async move {
-        let outcome = timeout(SETTLE_WAIT, write(&target, &topics)).await;
-        if let Err(fault) = outcome.unwrap_or_else(|_| Err(target.transient("a broker does not answer"))) {
+        let mut fault = target.transient("a broker does not answer");
+        let written = async {
+            while let Err(last) = write(&target, &topics).await {
+                fault = last;
+                sleep(10 * PAUSE).await;
+            }
+        };
+        if timeout(SETTLE_WAIT, written).await.is_err() {
             tracing::warn!(
                 "records may keep their producers' timestamps until topics have LogAppendTime again: {}",
                 fault.words()
@@ -55,7 +61,8 @@ async fn write(target: &Side, topics: &[Arc<str>]) -> Result<(), Fault> {
         side.ask(admin.alter_all(&names, &[(TIMESTAMP_TYPE, Some(APPEND_TIME))])).await?;
     }
     for node in target.nodes() {
-        let (side, mut admin) = brokers.admin(node).await?;
+        // One that is down reads the change when it starts.
+        let Ok((side, mut admin)) = brokers.admin(node).await else { continue };
         loop {
             let found = side.ask(admin.settings(last, Some(&[TIMESTAMP_TYPE]))).await?;
             if found

@@ -23,7 +23,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// By then each instance has repeated its alarms, and a measurement has followed.
 pub(super) const JUDGED_AFTER: Duration = Duration::from_millis(2_200);
 /// Time between two checks while a planned switch waits.
-const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// By then another instance has checked a new first offset of its copy, also of an idle one, and has reported a loss.
 const START_CHECKED_AFTER: Duration = Duration::from_secs(15);
 /// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
@@ -142,48 +142,41 @@ pub(super) async fn caught_up(
     Ok(())
 }
 
-/// See [`Copier::caught_up_where_available`](super::Copier::caught_up_where_available).
-pub(super) async fn caught_up_where_available(link: Arc<Link>, patience: Duration) -> Result<(), String> {
-    let (begun, mut why) = (link.now(), "the end offsets are not known".to_owned());
-    link.commits_due.notify_one();
-    let copied = async {
-        tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
-        while let Some((behind, is_readable)) = first_lacking(&link).filter(|_| Rule::Rescue.holds()) {
-            why = behind;
-            if !is_readable {
-                return false;
-            }
-            sleep(CHECK_INTERVAL).await;
-        }
-        true
-    };
-    let has_all = timeout(patience, copied).await == Ok(true);
-    let mut commits = link.commits_copied.subscribe();
-    drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
-    has_all.then_some(()).ok_or(why)
-}
-
 /// A partition with records that neither the copy nor the journal has, and whether they can be read. Such ones come first.
-fn first_lacking(link: &Link) -> Option<(String, bool)> {
+/// `reads`: of the ends, at the fence.
+pub(super) fn first_lacking(link: &Link, reads: i64) -> Option<(String, bool)> {
     let (view, unstable, source) = (link.view(), link.unstable_in_journal(), &link.source.cluster.ends);
-    let all = link.partitions().clone();
-    let lacking = all.iter().filter_map(|(key @ (topic, index), partition)| {
-        let is_readable = view.troubles.get(key).is_none_or(|trouble| trouble.cause.is_readable());
-        let offsets = [source.start(topic, *index), source.end(topic, *index)];
+    let topology = link.source.cluster.topology.load();
+    let topics = topology.topics.values().filter(|of| (view.wants)(&of.name));
+    let all = topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index)));
+    let stays_live = !view
+        .troubles
+        .keys()
+        .any(|(topic, _)| pointsman_core::cluster::complaints::is_coordinator_log(topic));
+    let lacking = all.filter_map(|ref key @ (ref topic, index)| {
+        let (trouble, partition) =
+            (view.troubles.get(key), link.partitions().get(key).cloned().unwrap_or_default());
+        let is_readable = trouble.is_none_or(|trouble| trouble.cause.is_readable());
+        let offsets = [source.start(topic, index), source.end(topic, index)];
         let standing =
-            Standing::of(link, (key, &link.log(key)), (partition, Common::of(link, topic)), offsets);
+            Standing::of(link, (key, &link.log(key)), (&partition, Common::of(link, topic)), offsets);
         let is_journaled = unstable
             .get(key)
             .is_some_and(|numbers| numbers.start <= standing.copied && numbers.end >= standing.end);
         // Nobody is owed what a standby in sync lacks.
-        let is_void = !is_readable && link.is_in_sync() && link.covers(topic) && !link.is_unprotected(topic);
-        (standing.missing > 0 && !is_journaled && !is_void && !standing.is_left_out(link, key)).then(|| {
+        let is_protected = link.is_in_sync() && link.covers(topic) && !link.is_unprotected(topic);
+        let is_idle = trouble.is_some_and(|trouble| trouble.stuck.is_none()) && offsets[1].is_some();
+        if (is_protected && !is_readable) || (stays_live && standing.is_left_out(link, key)) {
+            None
+        } else if standing.missing > 0 && !is_journaled {
             link.take_over(key);
-            (
-                format!("partition {index} of topic {topic} lacks {} records", standing.missing),
-                is_readable && !standing.evidence.needs_operator,
-            )
-        })
+            let why = format!("partition {index} of topic {topic} lacks {} records", standing.missing);
+            Some((why, is_readable && !standing.evidence.needs_operator))
+        } else {
+            let is_unknown = !is_protected && !is_idle && source.end_after(topic, index, reads).is_none();
+            is_unknown
+                .then(|| (format!("partition {index} of topic {topic} may lack its last records"), false))
+        }
     });
     lacking.max_by_key(|(_, is_readable)| *is_readable)
 }
@@ -199,7 +192,7 @@ fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
 }
 
 /// A topic that the standby has deleted and got again. No fence can wait for that, because its new copy begins only afterwards.
-fn replaced_copy(link: &Link) -> Option<Arc<str>> {
+pub(super) fn replaced_copy(link: &Link) -> Option<Arc<str>> {
     let (view, standby) = (link.view(), link.target.id);
     let [originals, copies] = [&link.source, &link.target].map(|side| side.cluster.topology.load());
     let mut replaced =
@@ -220,7 +213,7 @@ fn is_start_checked(link: &Link, log: &Log, partition: &Partition) -> bool {
 }
 
 /// After the switch, a change that has not followed yet would count only if it keeps more. Returns why the standby would delete too much.
-async fn copy_settings(link: &Arc<Link>) -> Option<String> {
+pub(super) async fn copy_settings(link: &Arc<Link>) -> Option<String> {
     let (view, all) =
         (link.view(), Vec::from_iter(link.source.cluster.topology.load().topics.keys().cloned()));
     let copied = all.iter().filter(|topic| view.has_settings_copied(topic));

@@ -5,7 +5,11 @@ use super::{
     lag,
     link::{Fault, Link, RETRY},
 };
-use pointsman_core::{cluster::topology::Topic, limits::ENDS_WAIT, log::ReplayedTails};
+use pointsman_core::{
+    cluster::topology::Topic,
+    limits::{ENDS_WAIT, FENCE_WAIT},
+    log::{ReplayedTails, Rule},
+};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -32,6 +36,35 @@ pub(super) async fn caught_up(
         Box::pin(lag::caught_up(link, patience.saturating_sub(begun.elapsed()), tails)).await?;
     }
     Ok(())
+}
+
+/// See [`Copier::caught_up_where_available`](super::Copier::caught_up_where_available).
+pub(super) async fn caught_up_where_available(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+    let (begun, mut why) = (link.now(), "the end offsets are not known".to_owned());
+    link.commits_due.notify_one();
+    let copied = async {
+        drop(timeout(2 * ENDS_WAIT, Box::pin(list(&link))).await);
+        link.due.notify_one();
+        let reads = link.source.cluster.ends.reads();
+        tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
+        while let Some((behind, is_readable)) =
+            lag::first_lacking(&link, reads).filter(|_| Rule::Rescue.holds())
+        {
+            why = behind;
+            if !is_readable {
+                return false;
+            }
+            sleep(lag::CHECK_INTERVAL).await;
+        }
+        true
+    };
+    let (copied, settings) =
+        tokio::join!(timeout(patience, copied), timeout(2 * ENDS_WAIT, lag::copy_settings(&link)));
+    let mut commits = link.commits_copied.subscribe();
+    drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
+    let lost =
+        lag::replaced_copy(&link).map(|topic| format!("the standby has lost its copy of topic {topic}"));
+    (copied != Ok(true)).then_some(why).or(lost).or(settings.ok().flatten()).map_or(Ok(()), Err)
 }
 
 /// Asks one broker after the other. A large cluster needs longer, so the deadline grows.

@@ -243,7 +243,7 @@ impl Copier {
         &self,
         patience: Duration,
     ) -> impl Future<Output = Result<(), String>> + Send + use<> {
-        lag::caught_up_where_available(self.0.clone(), patience)
+        listing::caught_up_where_available(self.0.clone(), patience)
     }
 
     /// Ends the copy when its writes are answered. `elsewhere`: what other instances have in use on the standby, if that is known.

@@ -55,7 +55,7 @@ impl Machine {
         if !matches!(self.phase, Phase::Serving(_)) {
             return self.leave(Some(to), reason, None, moment);
         }
-        let forms = self.forms && !self.rescue.targets.contains(&to);
+        let forms = self.forms && !self.is_rescue(&to, reason);
         self.parting = Some(self.new_parting((to, reason), forms, None, moment.now));
         self.advance_parting(moment).unwrap_or_default()
     }
@@ -72,9 +72,7 @@ impl Machine {
             Some(generation) => Move::new(Kind::Switch, Step::Hold, generation, now),
             None if forms => Move::new(Kind::Switch, Step::Form, self.since, now),
             // Transactions on unavailable partitions do not end, so the usual wait would only stop the others.
-            None if self.rescue.targets.contains(&to) => {
-                Move::new(Kind::Switch, Step::Prepare, self.since, now)
-            }
+            None if self.is_rescue(&to, reason) => Move::new(Kind::Switch, Step::Prepare, self.since, now),
             None => Move::new(Kind::Switch, Step::Prepare, self.since, now)
                 .with_deadline(now + self.rules.transaction_wait),
         };
@@ -100,7 +98,7 @@ impl Machine {
         }
         let can_answer = self.active().is_some_and(|active| self.standing(active) == Standing::Quorum);
         if !self.settles || !can_answer || turn != Turn::Enter(Step::Hold) {
-            let is_rescue = self.rescue.targets.contains(&parting.to);
+            let is_rescue = self.is_rescue(&parting.to, parting.reason);
             if parting.reason == Reason::QuorumLost && !is_rescue {
                 // The cluster has recovered, or the standby is no longer in sync.
                 return Some(vec![Action::Announce { generation: next(moment.generation) }]);

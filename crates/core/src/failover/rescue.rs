@@ -35,6 +35,11 @@ impl Machine {
         left.wanted.as_ref().filter(|_| left.is_rescue).map(|to| (to, left.reason == Reason::QuorumLost))
     }
 
+    /// A failback is not urgent enough to leave a partition behind.
+    pub(super) fn is_rescue(&self, to: &Arc<str>, reason: Reason) -> bool {
+        reason != Reason::Failback && self.rescue.targets.contains(to)
+    }
+
     pub(super) fn due_rescue(&self) -> Option<Arc<str>> {
         self.rescue
             .due

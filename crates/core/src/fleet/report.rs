@@ -186,6 +186,9 @@ pub struct Forwarded {
     pub chain: Arc<str>,
     /// The command.
     pub command: Command,
+    /// It serves the topics that wait for a lost cluster.
+    #[serde(default)]
+    pub give_up_waiting: bool,
     /// The reason of the operator.
     pub reason: Option<Arc<str>>,
     /// Who gave it.

@@ -29,6 +29,8 @@ const LAST_DELETIONS: ClusterId = ClusterId(0x7ffe);
 const ORPHANS: ClusterId = ClusterId(0x7ffd);
 /// The same for [`Topics::handed_over`], under an empty name.
 const HANDOVER: ClusterId = ClusterId(0x7ffc);
+/// The key of [`Topics::had_unprotected`] there. No topic has this name.
+const UNPROTECTED: &str = "!unprotected";
 /// The same for [`Topics::waiting`].
 const WAITING: ClusterId = ClusterId(0x7fe1);
 /// The same for [`Topics::replay`], as JSON under names that no topic can have.
@@ -213,7 +215,7 @@ impl Topics {
         self.ids
             .iter_mut()
             .filter(|(key, _)| ![commits::CORRECTIONS, REPLAYS].contains(key))
-            .for_each(|(_, ids)| ids.retain(|topic, _| keep(topic)));
+            .for_each(|(_, ids)| ids.retain(|topic, _| **topic == *UNPROTECTED || keep(topic)));
         self.restarted.retain(|topic, _| keep(topic));
     }
 
@@ -317,6 +319,19 @@ impl Topics {
     /// Sets [`Topics::handed_over`].
     pub fn note_handover(&mut self, term: u32) {
         self.ids.insert(HANDOVER, [("".into(), term.to_string())].into());
+    }
+
+    /// Whether some synchronous topic was not in sync at the last failover.
+    pub fn had_unprotected(&self) -> bool {
+        self.ids.get(&HANDOVER).is_some_and(|all| all.contains_key(UNPROTECTED))
+    }
+
+    /// Sets [`Topics::had_unprotected`].
+    pub fn set_had_unprotected(&mut self, had: bool) {
+        match had {
+            true => drop(self.ids.entry(HANDOVER).or_default().insert(UNPROTECTED.into(), String::new())),
+            false => self.forget_id(HANDOVER, UNPROTECTED),
+        }
     }
 
     /// The last replay that has reached a stage.

@@ -90,7 +90,19 @@ impl Committers {
         self.table().groups.values_mut().for_each(BTreeMap::clear);
     }
 
-    /// Whether a group has had such members.
+    /// A group commits in a transaction.
+    pub(crate) fn watch(&self, group: &Arc<str>) {
+        let mut table = self.table();
+        if !table.groups.contains_key(group) {
+            if table.bytes > COMMITTERS_BYTES {
+                table.change(Change::Cleared);
+            }
+            table.bytes += ENTRY_BYTES + group.len();
+            table.change(Change::Watched(group.clone()));
+        }
+    }
+
+    /// Whether a group has committed in transactions.
     pub(crate) fn watches(&self, group: &str) -> bool {
         self.table().groups.contains_key(group)
     }

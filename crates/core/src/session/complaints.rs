@@ -131,17 +131,22 @@ impl Session {
             .map(|entry| (entry.str("Key"), entry))
             .chain(key.map(|key| (key, &answer)));
         for (key, _) in each.filter(|(_, entry)| entry.i16("ErrorCode") == COORDINATOR_NOT_AVAILABLE) {
-            self.complain_of_coordinator(cell, kind, key);
+            self.complain_of_coordinator(cell, (kind, key), Complaint::Failed);
         }
     }
 
-    pub(super) fn complain_of_coordinator(&self, cell: &TopologyCell, kind: CoordinatorKind, key: &str) {
+    pub(super) fn complain_of_coordinator(
+        &self,
+        cell: &TopologyCell,
+        (kind, key): (CoordinatorKind, &str),
+        complaint: Complaint,
+    ) {
         let topology = cell.load();
         let log =
             topology.topics.get(if kind == CoordinatorKind::Group { GROUP_LOG } else { TRANSACTION_LOG });
         let partition =
             log.and_then(|log| Some((log.name.clone(), coordinator_partition(key, log.partitions.len())?)));
-        cell.complaints.add(partition.filter(|_| self.is_application()), Complaint::Failed);
+        cell.complaints.add(partition.filter(|_| self.is_application()), complaint);
     }
 
     /// Pointsman's own client is no reason to move, and a mesh leaves that to its branches.

@@ -10,7 +10,9 @@ use super::{
     switch_points::positions,
 };
 use crate::{
-    Now, limits,
+    Now,
+    cluster::complaints::Complaint,
+    limits,
     observe::{
         metrics::CloseReason,
         signal::{Moved, Signal},
@@ -222,7 +224,7 @@ impl Session {
             self.stale_topics(id, false, out);
         }
         if seen.stale_coordinator {
-            self.forget_coordinators(id);
+            self.forget_coordinators(id, Complaint::Failed);
         }
     }
 

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     Now,
+    cluster::complaints::Complaint,
     observe::{
         metrics::CloseReason,
         signal::{Failure, Signal},
@@ -56,11 +57,11 @@ impl Session {
             match purpose {
                 Purpose::Exchange { id, .. } => {
                     // A client can make a broker close its connection, so only the probes say whether that has failed.
-                    self.complain_of_broker(*id, peer, crate::cluster::complaints::Complaint::Wanted);
+                    self.complain_of_broker(*id, peer, Complaint::Wanted);
                     self.lost(*id, peer, number < sent, now, out);
                 }
                 Purpose::Call { id, number, group, .. } => {
-                    self.forget_coordinator(peer, group);
+                    self.forget_coordinator(peer, group, Complaint::Wanted);
                     self.call_answered(*id, *number, None, now, out);
                 }
                 Purpose::Coordinator { .. } => self.lookup_lost(peer),
@@ -276,7 +277,7 @@ impl Session {
             let detail = format!("broker {peer} went away with a request");
             return close(CloseReason::UpstreamFailed, detail, out);
         }
-        self.forget_coordinators(id);
+        self.forget_coordinators(id, Complaint::Wanted);
         match part {
             Some(chosen) => self.part_lost(id, &chosen, now, out),
             None => self.retry_or_refuse(id, Cause::Broker, now, out),

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     Now,
+    cluster::complaints::Complaint,
     cluster::topology::CoordinatorKind,
     limits,
     observe::signal::Signal,
@@ -153,7 +154,7 @@ impl Session {
     }
 
     /// Forgets the coordinators of the keys in a request.
-    pub(crate) fn forget_coordinators(&self, id: ExchangeId) {
+    pub(crate) fn forget_coordinators(&self, id: ExchangeId, complaint: Complaint) {
         let Some(exchange) = self.exchange_of(id) else { return };
         let (Route::Coordinator(kind) | Route::Coordinators(kind, _)) = exchange.rule.route else { return };
         if let Some(active) = self.serving(exchange.side) {
@@ -163,7 +164,7 @@ impl Session {
             if let Some(key) =
                 exchange.scan.keys.first().filter(|_| matches!(exchange.rule.route, Route::Coordinator(_)))
             {
-                self.complain_of_coordinator(&active.cluster.topology, kind, key);
+                self.complain_of_coordinator(&active.cluster.topology, (kind, key), complaint);
             }
         }
     }

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     Now,
+    cluster::complaints::Complaint,
     cluster::topology::CoordinatorKind::Group,
     observe::signal::Signal,
     producers::pending::Pending,
@@ -154,7 +155,7 @@ impl Session {
     ) -> Result<(), DecodeError> {
         let (_, mut answer) = value::decode_response(key.0, version, &frame.freeze().slice(4..))?;
         if has_moved(&answer) {
-            self.forget_coordinator(peer, group);
+            self.forget_coordinator(peer, group, Complaint::Failed);
         }
         if let Some((cx, exchange)) = self.views.of(peer).zip(self.exchange_of(id))
             && key == ApiKey::OFFSET_FETCH
@@ -170,10 +171,10 @@ impl Session {
     }
 
     /// A broker does not coordinate the group any more, or is gone. Clients look for a new one on the active cluster only.
-    pub(crate) fn forget_coordinator(&self, peer: Peer, group: &str) {
+    pub(crate) fn forget_coordinator(&self, peer: Peer, group: &str, complaint: Complaint) {
         if let Some(cx) = self.views.of(peer) {
             cx.active.cluster.topology.set_coordinator(Group, group, None);
-            self.complain_of_coordinator(&cx.active.cluster.topology, Group, group);
+            self.complain_of_coordinator(&cx.active.cluster.topology, (Group, group), complaint);
         }
     }
 
@@ -217,7 +218,7 @@ impl Session {
                 expired.extend(link.expire_calls(id).into_iter().map(|call| (*peer, call)));
             }
             for (peer, (number, group)) in expired {
-                self.forget_coordinator(peer, &group);
+                self.forget_coordinator(peer, &group, Complaint::Wanted);
                 self.call_answered(id, number, None, now, out);
             }
         }

@@ -14,12 +14,7 @@ impl Connection {
         match self.shared.permission() {
             Permission::Serve(period) if self.closing.is_none() => {
                 self.period = period;
-                let detail = if self
-                    .shared
-                    .permit
-                    .as_ref()
-                    .is_some_and(|permit| permit.0.losses() != self.losses)
-                {
+                let detail = if self.shared.losses() != self.losses {
                     // They would be written behind what the client has sent through other instances since.
                     "this instance has lost its lease, and the client may have given up the requests from before that"
                 } else if self.may_have_missed_migration() {

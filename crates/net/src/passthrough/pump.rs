@@ -38,6 +38,8 @@ pub(super) struct Pump {
     moved: Instant,
     /// When the connection is closed in any case, and why.
     cut: Option<(Instant, CloseReason)>,
+    /// [`Permit::losses`](pointsman_core::fleet::Permit::losses) at its start.
+    losses: u64,
     _open: Open,
 }
 
@@ -65,6 +67,7 @@ impl Pump {
         shared.metrics.upstreams.inc();
         let open = Open(shared.metrics.clone());
         Self {
+            losses: shared.losses(),
             shared,
             client,
             broker,
@@ -120,6 +123,7 @@ impl Pump {
 
     fn advance(&mut self) -> Result<[WaitFor; 2], Close> {
         match self.shared.permission() {
+            Permission::Serve(_) if self.shared.losses() != self.losses => return Err(no_permit()),
             // After a gap in the permit the newest snapshot comes first.
             Permission::Serve(_) if !self.snapshots.has_changed().unwrap_or(false) => {}
             Permission::Serve(_) | Permission::Wait => return Ok([WaitFor::Done; 2]),

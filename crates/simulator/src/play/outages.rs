@@ -70,7 +70,10 @@ impl Play {
         log::note(&format!("{name} is lost"));
         self.note_copies();
         let since = sys::now();
-        self.stage.lose(name, ending == Ending::Hangs);
+        if ending == Ending::SilentSite {
+            self.silence_leaders()?;
+        }
+        self.stage.lose(name, matches!(ending, Ending::Hangs | Ending::SilentSite));
         self.applications.resume_writers();
         if ending == Ending::Overslept {
             self.applications.rewrite_uncopied(&self.prices);
@@ -145,7 +148,7 @@ impl Play {
         Ok(())
     }
 
-    fn stall(&mut self, process: &str, scope: Scope, time: Duration) {
+    pub(super) fn stall(&mut self, process: &str, scope: Scope, time: Duration) {
         self.stage.machine.freeze(process, time);
         self.note_during(Event::Stall, scope, sys::now()..sys::now() + time, None);
     }

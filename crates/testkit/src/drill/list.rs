@@ -1,8 +1,8 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, peers, pingpong, readiness,
-    replication, reset, traffic, transactions, upgrade,
+    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, outages, peers, pingpong,
+    readiness, replication, reset, traffic, transactions, upgrade,
 };
 
 /// A drill whose options have been read.
@@ -14,7 +14,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 20] = [
+const DRILLS: [Drill; 21] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -25,6 +25,11 @@ const DRILLS: [Drill; 20] = [
         name: "pingpong",
         usage: pingpong::USAGE,
         prepare: |args| with(pingpong::Options::parse(args)?, pingpong::run),
+    },
+    Drill {
+        name: "outages",
+        usage: outages::USAGE,
+        prepare: |args| with(outages::Options::parse(args)?, outages::run),
     },
     Drill { name: "calm", usage: calm::USAGE, prepare: |args| with(calm::Options::parse(args)?, calm::run) },
     Drill { name: "mesh", usage: mesh::USAGE, prepare: |args| with(mesh::Options::parse(args)?, mesh::run) },

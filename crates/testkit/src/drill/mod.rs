@@ -21,6 +21,7 @@ pub mod mesh;
 pub mod mirrormaker;
 pub mod one_log;
 mod options;
+pub mod outages;
 pub mod peers;
 pub mod pingpong;
 mod proxy;

@@ -103,11 +103,10 @@ fn a_copy_that_lags_is_a_blocker() {
 fn a_topic_that_cannot_be_copied_blocks_until_it_is_excluded() {
     let world = World::new(2).green("");
 
-    world.direct[PRIMARY].create("stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
+    world.create_uncopyable(("occupied", 0));
 
-    world.until_found("blocker", "copy", "LogAppendTime: stamped");
-    world.until_found("blocker", "copy", "has stopped in 1 of its partitions; topic stamped");
-    world.reload(ASYNCHRONOUS, "replication: asynchronous, copy: { exclude: stamped }");
+    world.until_found("blocker", "copy", "has stopped in 1 of its partitions; topic occupied");
+    world.reload(ASYNCHRONOUS, "replication: asynchronous, copy: { exclude: occupied }");
     world.until_green();
 }
 

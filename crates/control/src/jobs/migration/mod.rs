@@ -83,6 +83,8 @@ pub(crate) struct Run {
     name: Arc<str>,
     order: Order,
     cancel: CancellationToken,
+    /// A former leader has begun it.
+    is_resumed: bool,
     /// The target has refused the producer of the last copied batches, so the next attempt needs another one.
     needs_producer: AtomicBool,
 }
@@ -147,9 +149,10 @@ impl Migrations {
             job.rest().filter(|_| job.resumed > 0).unwrap_or_else(|| job.order.clone()),
             CancellationToken::new(),
         );
+        let is_resumed = job.resumed > 0;
         jobs.push_front((job, cancel.clone()));
         jobs.truncate(limits::MIGRATION_JOBS);
-        Some(Run { all: self.clone(), handle, name, order, cancel, needs_producer: false.into() })
+        Some(Run { all: self.clone(), handle, name, order, cancel, is_resumed, needs_producer: false.into() })
     }
 
     /// Ends the running job before it changes another topic. `None`: there is none.
@@ -211,6 +214,10 @@ impl Run {
     }
 
     async fn act(&self) -> Result<(), Stop> {
+        if self.is_resumed {
+            // The former leader may just have added a chain, for which clients reconnect.
+            sleep(limits::MIGRATION_RECONNECT).await;
+        }
         if self.order.copy {
             self.step(MigrationStep::CheckCopy).await?;
         }

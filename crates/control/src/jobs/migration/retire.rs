@@ -25,7 +25,7 @@ pub(super) async fn attempt(run: &Run) -> Result<(), Stop> {
     let (of, order) = (run.virtual_cluster()?, &run.order);
     let before = placements(&of);
     let mut after = Placements::clone(&before);
-    for topic in &order.topics {
+    for topic in order.topics.iter().filter(|topic| !run.is_resumed || before.topics.contains_key(*topic)) {
         let Some(placement) = before.topics.get(topic) else {
             return refuse(format!("topic {topic} was not migrated"));
         };

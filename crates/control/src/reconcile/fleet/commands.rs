@@ -18,7 +18,7 @@ impl Reconciler {
     pub(in super::super) fn forward(
         &mut self,
         id: &ChainId,
-        Order { command, reason, caller, .. }: Order,
+        Order { command, give_up_waiting, reason, caller, .. }: Order,
         reply: oneshot::Sender<Result<Decision, CommandError>>,
     ) {
         let chain = match self.target_of(id, &command) {
@@ -26,7 +26,10 @@ impl Reconciler {
             Err(error) => return drop(reply.send(Err(error))),
         };
         let Some(fleet) = &mut self.fleet else { return };
-        let question = Question::Command(Forwarded { election: 0, chain, command, reason, caller }, reply);
+        let question = Question::Command(
+            Forwarded { election: 0, chain, command, give_up_waiting, reason, caller },
+            reply,
+        );
         fleet.relay.ask(question, !fleet.is_cut_off(), self.around.clock.now());
     }
 
@@ -86,7 +89,10 @@ impl Reconciler {
         }
     }
 
-    fn carry_out_command(&mut self, Forwarded { chain, command, reason, caller, .. }: Forwarded) -> Answer {
+    fn carry_out_command(
+        &mut self,
+        Forwarded { chain, command, give_up_waiting, reason, caller, .. }: Forwarded,
+    ) -> Answer {
         // The configuration of the leader may lack what the command names.
         let unknown = match &command {
             Command::Switch { to, .. } => Refusal::NotInChain(to.clone()),
@@ -96,7 +102,7 @@ impl Reconciler {
             return Err(unknown);
         };
         let id = ChainId::further(chain.id.virtual_cluster(), &chain.name);
-        match self.command(&id, Order { reason, caller, ..command.into() }) {
+        match self.command(&id, Order { give_up_waiting, reason, caller, ..command.into() }) {
             Ok(Decision { generation, from, to, warnings, .. }) => {
                 Ok(Outcome { generation, from, to, warnings })
             }

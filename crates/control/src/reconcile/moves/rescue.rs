@@ -22,6 +22,17 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const DOUBLINGS: usize = 7;
 
 impl Chain {
+    /// Whether it is too early for another rescue to a cluster. A fault that follows the clients must not keep them moving.
+    fn keeps_failing(&self, cluster: &str) -> bool {
+        let failures = self
+            .switches
+            .iter()
+            .filter(|left| left.from.as_deref() == Some(cluster) && left.cause == Some(Reason::QuorumLost));
+        let ages = failures.map(|left| Duration::from_millis(Clock::unix_ms().saturating_sub(left.at_ms)));
+        let recent = Vec::from_iter(ages.take_while(|age| *age < FLAPPING).take(DOUBLINGS));
+        matches!(recent[..], [last, _, ..] if last < self.rules.unavailable_after.unwrap_or_default() * (1 << recent.len()))
+    }
+
     /// Whether a cluster has been healthy for too short a time to fail back to it. Each recent failure after a return doubles that time.
     pub(in super::super) fn distrusts(&self, cluster: &ClusterMonitor, now: Now) -> bool {
         let name = Some(&*cluster.config.name);
@@ -78,8 +89,10 @@ impl Reconciler {
     /// What the machine has to know at its next step.
     pub(in super::super) fn rescue(&self, at: usize) -> Rescue {
         let (chain, now, is_stuck) = (&self.chains[at], self.around.clock.now(), self.is_stuck(at));
-        let is_impaired =
-            is_stuck || self.active_troubles(at).iter().any(|(_, trouble)| trouble.is_lasting(now));
+        let is_impaired = is_stuck
+            || self.active_troubles(at).iter().any(|(_, trouble)| {
+                trouble.is_lasting(now) && (trouble.stuck.is_some() || !trouble.cause.is_readable())
+            });
         if !is_impaired || !self.others().all(|(_, report)| report.knows_partial_outages) {
             return Rescue::default();
         }
@@ -142,7 +155,7 @@ impl Reconciler {
             .filter_map(|name| self.monitor(name));
         Some(AvailabilityVote {
             term: chain.machine.term(),
-            is_stuck: overdue().any(|cause| cause != Cause::OutOfReach),
+            is_stuck: overdue().any(|cause| cause != Cause::OutOfReach) || self.has_hidden_writes(at, after),
             is_cut_off: overdue().any(|cause| cause == Cause::OutOfReach),
             misses_leader: troubles.iter().any(|(_, trouble)| trouble.cause == Cause::OutOfReach),
             vetoes: standbys
@@ -151,11 +164,34 @@ impl Reconciler {
         })
     }
 
+    /// Below its minimum a partition takes records with `acks=1`, and Kafka 4 shows them to no consumer. No client gets an error.
+    fn has_hidden_writes(&self, at: usize, after: Duration) -> bool {
+        let is_overdue = |trouble: &Trouble| {
+            trouble.cause == Cause::BelowMinimum && self.around.clock.now() >= trouble.since + after
+        };
+        let overdue = self.active_troubles(at).into_iter().filter(|(_, trouble)| is_overdue(trouble));
+        let (topics, mut is_written) = (BTreeSet::from_iter(overdue.map(|((topic, _), _)| topic)), false);
+        for (_, metrics) in
+            self.around.metrics.iter().filter(|(name, _)| !topics.is_empty() && self.chains[at].is_of(name))
+        {
+            metrics.open.visit(&mut |client| {
+                is_written |=
+                    client.topics.iter().any(|(topic, used)| used.produces && topics.contains(topic))
+            });
+        }
+        is_written
+    }
+
     /// Why a standby could not serve the clients of this instance.
     fn veto(&self, chain: &Chain, active: &ClusterMonitor, standby: &ClusterMonitor) -> Option<String> {
         let [originals, copies] = [active, standby].map(|cluster| cluster.shared.topology.load());
-        let mut lacking =
-            BTreeSet::from_iter(standby.inspector.found.troubles().keys().map(|(topic, _)| topic));
+        let lasting = standby
+            .inspector
+            .found
+            .troubles()
+            .iter()
+            .filter(|(_, trouble)| trouble.is_lasting(self.around.clock.now()));
+        let mut lacking = BTreeSet::from_iter(lasting.map(|((topic, _), _)| topic));
         if lacking.iter().any(|topic| is_coordinator_log(topic)) {
             return Some("has unavailable coordinators".into());
         }
@@ -220,6 +256,7 @@ impl Reconciler {
             });
             let veto = self.availability_votes(at).flatten().find_map(|vote| vote.vetoes.get(name).cloned());
             veto.or(behind.map(|copy| format!("is behind with topic {}", copy.topic)))
+                .or(chain.keeps_failing(name).then(|| "has failed again and again".into()))
         };
         let standbys = chain.clusters.iter().filter(|name| chain.machine.active() != Some(name));
         let judged =

@@ -84,6 +84,10 @@ impl Chain {
     fn can_except(&self, standby: ClusterId, topics: &Behind) -> Option<bool> {
         let logs = self.one_log.as_ref()?;
         let (members, copier) = (&logs.sync.members, logs.copiers.to(&logs.name(standby))?);
+        // One that is out takes nothing from those in sync.
+        if members.awaited().next().is_some() && members.awaited().all(|awaited| awaited != standby) {
+            return Some(false);
+        }
         let (known, copies) = (BTreeSet::from_iter(members.unprotected()), copier.progress().topics);
         let new = BTreeSet::from_iter(topics.keys().filter(|topic| !known.contains(topic)));
         let mut others = members.awaited().filter(|other| *other != standby);

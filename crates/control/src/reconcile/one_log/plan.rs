@@ -74,7 +74,10 @@ impl Plan {
             }
             let serves = match cluster.health.verdict().standing {
                 // Groups would wait for its coordinators.
-                _ if is_rescue && cluster.inspector.found.lacks_coordinators(pointsman_core::Now::MAX) => {
+                _ if is_rescue
+                    && id == before.home
+                    && cluster.inspector.found.lacks_coordinators(pointsman_core::Now::MAX) =>
+                {
                     false
                 }
                 // The other instances of a fleet can find a loss before its leader does.

@@ -115,6 +115,9 @@ impl Reconciler {
         if switch.in_sync.is_some() && !chain.copy.synchronous.unclean_failover && Rule::Waiting.holds() {
             switch.unprotected.iter().for_each(|topic| topics.set_waiting(topic, Some(switch.from)));
         }
+        if is_failover {
+            topics.set_had_unprotected(!switch.unprotected.is_empty());
+        }
         let stamping = self.sides(at).find(|side| side.id == switch.to && switch.to != switch.from);
         let stamping = stamping.map(|side| crate::replication::restore_append_time(side, &mut topics));
         let rescued = old.filter(|old| {

@@ -179,15 +179,17 @@ async fn attempt(
 }
 
 /// The partitions with an open transaction that also writes to an unprotected topic. If the lost cluster has committed it, that part comes
-/// back with the cluster. So these parts must come late too, and are not discarded.
+/// back with the cluster. So these parts must come late too, and with them all of each transaction that shares a partition.
 fn doubtful<'a>(link: &Link, journal: &'a Journal) -> BTreeSet<&'a crate::kafka::Log> {
-    let is_mixed = |id| {
-        journal
-            .transactions
-            .get(&id)
-            .is_some_and(|known| known.partitions.iter().any(|(topic, _)| link.is_unprotected(topic)))
-    };
-    journal.beginnings().filter(|((id, _), ..)| is_mixed(*id)).map(|(_, log, _)| log).collect()
+    let open = BTreeSet::from_iter(journal.beginnings().map(|((id, _), ..)| id));
+    let (mut others, mut found) =
+        (Vec::from_iter(open.iter().filter_map(|id| journal.transactions.get(id))), BTreeSet::new());
+    while let Some(at) = others.iter().position(|known| {
+        known.partitions.iter().any(|log| found.contains(log) || link.is_unprotected(&log.0))
+    }) {
+        found.extend(&others.swap_remove(at).partitions);
+    }
+    found
 }
 
 /// Divides work among [`REPLAY_WRITERS`] tasks.

@@ -29,8 +29,11 @@ pub(super) async fn prepare(standby: &Standby, target: &mut Brokers) -> Result<(
     {
         return Err(Fault::Transient(why));
     }
-    if let Some(topic) =
-        standby.link.stopped_topics().iter().find(|topic| standby.link.is_transactional(topic))
+    if let Some(topic) = standby
+        .link
+        .stopped_topics()
+        .iter()
+        .find(|topic| standby.link.is_transactional(topic) && !standby.link.is_excepted(topic))
     {
         return Err(Fault::Transient(format!("the copy of topic {topic} has stopped")));
     }

@@ -23,6 +23,9 @@ impl Check {
         let (known, ids) = (&cx.chain.commits, cx.active.producer_ids);
         let member = (request.str("MemberId").into(), request.i32("GenerationIdOrMemberEpoch"));
         let claim = Claim { group: request.str("GroupId").into(), member };
+        if cx.chain.replication == crate::config::Replication::Asynchronous {
+            known.committers.watch(&claim.group);
+        }
         if claim.member.0.is_empty() || !known.holders.is_journaled(ids.term()) || known.holders.is_partial()
         {
             return None;
@@ -63,6 +66,9 @@ fn has_lost_nothing(request: &Struct, one_log: &OneLog, cx: &Context<'_>) -> boo
         })
     };
     let copy = &cx.chain.copy;
-    (one_log.is_whole() || (copy.synchronous.topics.is_empty() && copy.exclude.is_empty()))
+    (one_log.is_whole()
+        || (copy.synchronous.topics.is_empty()
+            && copy.exclude.is_empty()
+            && !one_log.topics.had_unprotected()))
         && commits::partitions(request).all(is_seamless)
 }

@@ -100,7 +100,7 @@ impl Commit {
         let Request { version, body: mut request, producer, is_signed, .. } = request;
         let key = if producer.is_some() { ApiKey::TXN_OFFSET_COMMIT } else { ApiKey::OFFSET_COMMIT };
         let check = producer.and_then(|_| Check::begin(&mut request, &one_log, cx));
-        let orphan = producer.is_none().then(|| Orphan::begin(&mut request, &one_log, cx)).flatten();
+        let orphan = producer.is_none().then(|| Orphan::begin(&mut request, &one_log, cx, now)).flatten();
         let mut by = Committer { check, orphan, ..Committer::of(&request, producer, &one_log, cx) };
         by.bypasses_copier = is_signed || by.has_stale_members(&one_log, cx);
         let mut parts = Vec::new();

@@ -21,7 +21,9 @@ impl Session {
     /// A group that commits in transactions has to go on where its output does.
     pub(super) fn outlives_coordinator(&self, group: &str) -> bool {
         let chain = self.virtual_cluster.home();
-        chain.replication == Replication::Asynchronous && !chain.commits.committers.watches(group)
+        chain.replication == Replication::Asynchronous
+            && !chain.commits.holders.is_partial()
+            && !chain.commits.committers.watches(group)
     }
 
     /// Holds a JoinGroup while other members may still commit.

@@ -63,6 +63,10 @@ pub enum Event {
     Connections,
     /// A process stands still, or a broker refuses writes, for too short a time for a failover.
     Stall,
+    /// Partitions in use are unavailable on a cluster with quorum, and the chain leaves it. For one without a leader that is a failover too.
+    PartialOutage,
+    /// A synchronous topic is not in sync, and the active cluster is lost.
+    Unprotected,
     /// A standby is down.
     Standby,
     /// The active cluster is lost, and no other may take over.

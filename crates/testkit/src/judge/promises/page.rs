@@ -103,6 +103,10 @@ impl Event {
             Self::Etcd => "etcd fails",
             Self::Connections => "connections break",
             Self::Stall => "a process stalls briefly",
+            Self::PartialOutage => {
+                "a cluster [fails in part](failover.md#partial-outages), with `unavailable_after: 20s`"
+            }
+            Self::Unprotected => "a failover meets a synchronous topic that is not in sync: that topic",
             Self::Standby => "a standby fails",
             Self::Unavailable => "no cluster can serve",
             Self::Retention => "you change a retention, or its default on all clusters",

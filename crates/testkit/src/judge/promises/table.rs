@@ -78,7 +78,12 @@ pub(super) const ROWS: &[Promise] = &[
     Promise {
         modes: &[Asynchronous],
         lost: &[UncopiedLost, Other("a [transaction](transactions.md) is whole or absent")],
-        repeated: &[Resent, UncopiedAgain, UncopiedCommits],
+        repeated: &[
+            ResentPlain,
+            ResentWith(&[Event::Instance, Event::LoneInstance, Event::Migration]),
+            UncopiedAgain,
+            UncopiedCommits,
+        ],
         reordered: &[UncopiedLate, Retried],
         ..FAILOVER
     },
@@ -158,6 +163,19 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Etcd, ..RECONNECT },
     Promise { event: Event::Connections, ..RECONNECT },
     Promise { event: Event::Stall, paused: &[Lasts], ..NOTHING },
+    Promise {
+        event: Event::PartialOutage,
+        lost: &[Other("only in partitions without a leader, as at a failover")],
+        errors: &[Abort, ConsumerError, ProducerError],
+        paused: &[Pause(35)],
+        ..RECONNECT
+    },
+    Promise {
+        event: Event::Unprotected,
+        repeated: &[Resent, UncopiedAgain, UncopiedCommits],
+        errors: FAILOVER.errors,
+        ..RECONNECT
+    },
     Promise { event: Event::Unavailable, errors: FAILOVER.errors, ..RECONNECT },
     Promise {
         event: Event::Retention,
