@@ -56,6 +56,27 @@ tests:
       - eval_time: 15m
         alertname: NoClusterAvailable
         exp_alerts: []
+  - name: "PartitionsUnavailable fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_cluster_unavailable_in_use{job="pointsman",instance="a",cluster="primary",kind="partition",cause="leaderless"}', values: '2+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: PartitionsUnavailable
+        exp_alerts:
+          - exp_labels: { severity: critical, job: pointsman, instance: a, cluster: primary }
+            exp_annotations:
+              summary: "clients cannot use 2 partitions or coordinators of primary"
+              description: "The cluster has quorum, but some clients cannot work. `pointsman status` names the partitions and the cause."
+              runbook: "docs/reference/runbook.md#partitionsunavailable"
+  - name: "PartitionsUnavailable stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_cluster_unavailable_in_use{job="pointsman",instance="a",cluster="primary",kind="partition",cause="leaderless"}', values: '0+0x14 2 0' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: PartitionsUnavailable
+        exp_alerts: []
   - name: "SwitchedAwayFromPreferredCluster fires"
     interval: 1m
     input_series:
@@ -179,7 +200,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: pointsman, instance: a, virtual_cluster: main }
             exp_annotations:
-              summary: "main has no standby in sync"
+              summary: "main has topics without a standby in sync"
               description: "New records are on one cluster only, or are refused. `pointsman status` gives the reason."
               runbook: "docs/reference/runbook.md#replicationunprotected"
   - name: "ReplicationUnprotected stays silent"
@@ -189,6 +210,27 @@ tests:
     alert_rule_test:
       - eval_time: 15m
         alertname: ReplicationUnprotected
+        exp_alerts: []
+  - name: "TopicsWaitForLostCluster fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_waiting_topics{job="pointsman",instance="a",virtual_cluster="main"}', values: '2+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TopicsWaitForLostCluster
+        exp_alerts:
+          - exp_labels: { severity: critical, job: pointsman, instance: a, virtual_cluster: main }
+            exp_annotations:
+              summary: "2 topics of main are not served until their cluster returns"
+              description: "They were not in sync at a failover. `pointsman status` names them. Bring the cluster back."
+              runbook: "docs/reference/runbook.md#topicswaitforlostcluster"
+  - name: "TopicsWaitForLostCluster stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_waiting_topics{job="pointsman",instance="a",virtual_cluster="main"}', values: '0+0x14 2 0' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: TopicsWaitForLostCluster
         exp_alerts: []
   - name: "ReplicationBehind fires"
     interval: 1m

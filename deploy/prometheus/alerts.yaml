@@ -19,6 +19,14 @@ groups:
           summary: "clients of {{ $labels.virtual_cluster }} are refused: no cluster of its chain has quorum"
           description: "`pointsman status` says which brokers are unhealthy, and why."
           runbook: "docs/reference/runbook.md#noclusteravailable"
+      - alert: PartitionsUnavailable
+        expr: sum without (kind, cause) (pointsman_cluster_unavailable_in_use) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "clients cannot use {{ $value }} partitions or coordinators of {{ $labels.cluster }}"
+          description: "The cluster has quorum, but some clients cannot work. `pointsman status` names the partitions and the cause."
+          runbook: "docs/reference/runbook.md#partitionsunavailable"
       - alert: SwitchedAwayFromPreferredCluster
         expr: pointsman_active_cluster_position > 0
         labels: { severity: warning }
@@ -63,9 +71,17 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.virtual_cluster }} has no standby in sync"
+          summary: "{{ $labels.virtual_cluster }} has topics without a standby in sync"
           description: "New records are on one cluster only, or are refused. `pointsman status` gives the reason."
           runbook: "docs/reference/runbook.md#replicationunprotected"
+      - alert: TopicsWaitForLostCluster
+        expr: pointsman_replication_waiting_topics > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} topics of {{ $labels.virtual_cluster }} are not served until their cluster returns"
+          description: "They were not in sync at a failover. `pointsman status` names them. Bring the cluster back."
+          runbook: "docs/reference/runbook.md#topicswaitforlostcluster"
       - alert: ReplicationBehind
         expr: pointsman_replication_lag_seconds > 60
         for: 5m
