@@ -134,7 +134,10 @@ fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<
         Some("behind") if chain["replication"] == "none" => {
             "a leader did not report its end offset; switch again, or use --force"
         }
-        Some("behind") => "it lacked records; see the log",
+        Some("behind") => {
+            let detail = switch["reason"].as_str().and_then(|reason| reason.split_once(": "));
+            &format!("it lacked records; {}", detail.map_or("see the log", |(_, detail)| detail))
+        }
         _ => "it lost quorum meanwhile",
     };
     Some(Err(Error::Uncertain(format!("{words}, not {wanted}: {why}"))))

@@ -256,7 +256,7 @@ fn need(rule: Rule) -> (Among, &'static str) {
         Rule::Continuity => (synchronous, "follows a jump"),
         Rule::Resend => (synchronous, "is a duplicate"),
         Rule::Rescue => (Case("below-minimum"), DUPLICATE),
-        Rule::Waiting => (Case("unprotected-topic"), "order"),
+        Rule::Waiting => (Case("unprotected-topic"), "records out of order"),
         Rule::Progress => (asynchronous, UNCOPIED),
         Rule::Address => (asynchronous, STOPPED),
         Rule::Stray => (Case("write-after-a-switch"), DUPLICATE),

@@ -249,21 +249,27 @@ impl Ground {
             config = config.tls(Some(access.tls)).login(Some(access.login));
         }
         let admin = Admin::new(config);
-        let mut records = Vec::new();
+        let (mut records, mut copies) = (Vec::new(), Vec::new());
         for partition in 0..partitions {
             let index = i32::try_from(partition).map_err(|e| e.to_string())?;
             let read = admin.read_partition(topic, index).await;
             let read =
                 read.map_err(|e| format!("log of {topic}-{partition} on cluster {}: {e}", cluster + 1))?;
             // Only what clients wrote says which cluster served them.
-            let written = read.into_iter().filter(|r| !Run::is_of_copier(r.producer.id));
-            records.extend(written.map(|r| LogRecord {
-                partition,
-                offset: u64::try_from(r.offset).unwrap_or_default(),
-                value: r.record.value.map(|v| String::from_utf8_lossy(&v).into_owned()).unwrap_or_default(),
-            }));
+            for r in read {
+                let list = if Run::is_of_copier(r.producer.id) { &mut copies } else { &mut records };
+                list.push(LogRecord {
+                    partition,
+                    offset: u64::try_from(r.offset).unwrap_or_default(),
+                    value: r
+                        .record
+                        .value
+                        .map(|v| String::from_utf8_lossy(&v).into_owned())
+                        .unwrap_or_default(),
+                });
+            }
         }
-        Ok(records.into_iter().collect())
+        Ok(ClusterLog::from_iter(records).with_replicated(copies.into_iter().collect()))
     }
 
     /// Does something with a cluster that may block.

@@ -28,7 +28,7 @@ impl World {
         number
     }
 
-    /// Repeats a command until it prints a text. On a busy machine the leader can change, which ends its job.
+    /// Repeats a command until it prints a text. On a busy machine a job can fail.
     fn until_prints(&self, number: usize, words: &str, expected: &str) {
         let words: Vec<&str> = words.split(' ').collect();
         let attempt = || {
@@ -410,6 +410,31 @@ async fn all_instances_add_the_chain_of_a_target_without_a_route() {
 async fn a_fleet_with_one_log_migrates_to_a_target_without_a_route() {
     let chains = "chain: [primary]\n    positions: one_log";
     migrate_without_a_route("a_fleet_with_one_log_migrates_to_a_target_without_a_route", chains).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn the_next_leader_finishes_a_migration_whose_chain_was_just_added() {
+    let Some(mut world) = World::new("the_next_leader_finishes_a_migration").await else { return };
+    (0..3).for_each(|_| _ = world.add_with_chains(FENCE, "chain: [primary]"));
+    let [leader, first, second] = world.roles();
+    let traffic = Traffic::start(&world, first, second);
+    grows(&world.primary).await;
+    let command = world.begin_migration(first.into());
+    for number in [first, second].map(usize::from) {
+        let waits = || {
+            world.instances[number]
+                .get(MIGRATIONS)
+                .is_ok_and(|all| all.to_string().contains("clients reconnect"))
+        };
+        world.until(number, |_| waits() || command.is_finished());
+    }
+
+    world.instances[usize::from(leader)].process.kill();
+
+    assert!(command.await.expect("it ends"), "{}", world.instances[usize::from(first)].log());
+    grows(&world.secondary).await;
+    traffic.check(&world).await;
 }
 
 async fn migrate_without_a_route(test: &str, chains: &str) {

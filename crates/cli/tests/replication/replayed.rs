@@ -186,6 +186,23 @@ fn after_a_restart_a_resent_batch_and_a_repeated_commit_count_once() {
 }
 
 #[test]
+fn a_transaction_that_began_after_a_switch_outlasts_a_restart() {
+    let mut world = world();
+    let mut producer = world.open_transaction(1);
+    producer.commit(&world.client);
+    world.switch(SECONDARY);
+    producer.send(&world.client, ORDERS, "c");
+    let file = world.instances[0].config.with_file_name("state.json");
+    until_eq(|| std::fs::read_to_string(&file).is_ok_and(|state| state.contains("renewals")), &true);
+
+    world.restart(|_| {});
+
+    producer.send(&world.client, ORDERS, "d");
+    producer.commit(&world.client);
+    world.client.until_read(ORDERS, "a open b c d");
+}
+
+#[test]
 fn a_successor_fences_its_producer() {
     let world = world();
     let zombie = world.open_transaction(1);

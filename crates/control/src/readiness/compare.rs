@@ -121,10 +121,11 @@ impl Pair<'_> {
                 SAME_CLUSTER.found(to, &format!("{to} and {from} are one cluster: both have the id {id}")),
             ];
         }
-        let pairs = [self.differences(), self.partitions(), [self.copies(), None], self.topic_rights()];
+        let pairs = [self.differences(), self.partitions(), self.topic_rights()];
         pairs
             .into_iter()
             .flatten()
+            .chain([self.copies()])
             .chain(self.settings())
             .chain([self.produce(), self.renamed()])
             .flatten()

@@ -231,8 +231,8 @@ pub(super) const NOT_IN_SYNC: Kind = Kind {
 pub(super) const UNPROTECTED: Kind = Kind {
     check: "copy",
     severity: Blocker,
-    consequence: "After a failover they are not served until their cluster returns. The other topics are.",
-    remedy: "Repair what pointsman replication status names for them, or add them to copy.exclude.",
+    consequence: "After a failover they wait for their cluster, or with unclean_failover can lack records.",
+    remedy: "Repair what pointsman replication names for them, or add them to copy.exclude.",
 };
 pub(super) const UNAVAILABLE: Kind = Kind {
     check: "brokers",

@@ -24,6 +24,12 @@ impl Reconciler {
             let (generation, chain) = (self.decide(), id.own_name().map(Into::into));
             return Ok(Decision { generation, chain, from, to: None, warnings: vec![loss], preview: None });
         }
+        if order.give_up_waiting {
+            // It must not become an ordinary forced switch.
+            return Err(CommandError::Refused(
+                chain.serving().cloned().map_or(Refusal::Switching, Refusal::AlreadyActive),
+            ));
+        }
         let command = order.command.clone();
         let warnings = match &command {
             Command::Switch { to, force: true, .. } => Vec::from_iter(chain.loss_words(Some(to))),

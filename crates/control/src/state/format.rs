@@ -12,7 +12,7 @@
 //!
 //! Only an [amendment](super::amendment) has format 9. It needs `Report::reads_amendments`.
 //!
-//! Format 10 has standbys that are in sync except for some topics. It needs `Report::knows_partial_outages`.
+//! Format 10 has standbys that are in sync except for some topics, or topics that wait. It needs `Report::knows_partial_outages`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -89,7 +89,11 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.chains.values().flat_map(|chain| &chain.one_log).any(|saved| !saved.in_sync.except.is_empty())
+        if self
+            .chains
+            .values()
+            .flat_map(|chain| &chain.one_log)
+            .any(|saved| !saved.in_sync.except.is_empty() || saved.topics.waiting().next().is_some())
         {
             return 10;
         }

@@ -130,6 +130,27 @@ fn a_permit_counts_its_gaps() {
 }
 
 #[test]
+fn only_a_long_gap_is_a_lost_lease() {
+    let permit = Permit::default();
+    let losses = [60_000, 63_000, 75_000, 75_500].map(|now| {
+        permit.set(ms(now + 2_000), false, || ms(now));
+        permit.losses()
+    });
+    assert_eq!(losses, [0, 0, 1, 1]);
+}
+
+#[test]
+fn a_leader_stays_when_another_instance_reports_its_new_chain_first() {
+    for (confirmed, stays) in [(4, true), (5, false)] {
+        let (mut member, mut view) =
+            (first(Decide::Majority, &[(4, Quorum); 2]), view(&[(confirmed, Quorum), (5, Quorum)]));
+        view.instances.get_mut("1").unwrap().chains.entry("added".into()).or_default();
+        member.on_view(view, ms(200), ms(300));
+        assert_eq!(member.is_eligible(), stays);
+    }
+}
+
+#[test]
 fn a_follower_is_in_the_phase_of_its_leader_after_any_steps() {
     let chain: Vec<Arc<str>> = vec!["a".into(), "b".into()];
     for seed in 1..=50 {

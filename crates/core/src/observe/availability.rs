@@ -61,11 +61,13 @@ impl Unavailable {
 impl fmt::Display for Unavailable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { kind, cause, count, in_use, seconds, names } = self;
+        // Clients of another instance may use them.
+        let in_use = if *in_use > 0 { format!(", {in_use} in use") } else { String::new() };
         let (plural, more) =
             (if *count == 1 { "" } else { "s" }, if *count > names.len() { ", …" } else { "" });
         write!(
             f,
-            "{count} {kind}{plural} {} for {seconds} s, {in_use} in use: {}{more}",
+            "{count} {kind}{plural} {} for {seconds} s{in_use}: {}{more}",
             cause.words(),
             names.join(", ")
         )

@@ -42,6 +42,7 @@ pub struct TimedRecord {
 pub struct ClusterLog {
     at: HashMap<(u32, u64), String>,
     copies: HashMap<String, usize>,
+    replicated: HashMap<(u32, u64), String>,
 }
 
 impl ClusterLog {
@@ -53,6 +54,17 @@ impl ClusterLog {
     /// Whether this value stands at this place.
     pub fn holds(&self, partition: u32, offset: u64, value: &str) -> bool {
         self.at.get(&(partition, offset)).is_some_and(|v| v == value)
+    }
+
+    /// Adds the records that the copier has written, apart from those of clients.
+    #[must_use]
+    pub fn with_replicated(self, records: Self) -> Self {
+        Self { replicated: records.at, ..self }
+    }
+
+    /// Whether the copier has put this value at this place.
+    pub fn has_replicated(&self, partition: u32, offset: u64, value: &str) -> bool {
+        self.replicated.get(&(partition, offset)).is_some_and(|v| v == value)
     }
 
     /// How often this value is in the log.

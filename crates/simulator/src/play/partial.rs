@@ -37,17 +37,34 @@ impl Play {
         }
         self.applications.resume_writers();
         self.strike(step)?;
+        if self.stage.setup.synchronous.is_none() {
+            self.keep_copy_behind(name)?;
+        }
         self.stage.await_leaving(0, name)?;
         let outage = since..sys::now();
         self.stage.machine.run_for(AFTERWARDS);
         let until = sys::now();
         self.note_during(Event::PartialOutage, Scope::All, outage.clone(), None);
-        if how == Impairment::Leaderless {
+        // A transaction that cannot end keeps its records from an asynchronous copy.
+        if how == Impairment::Leaderless
+            || (self.payments.is_some() && self.stage.setup.synchronous.is_none())
+        {
             self.note_during(Event::Failover, Scope::All, outage, Some(Loss { until, is_final: false }));
         }
         cluster.clear_injected();
         self.stage.restart_brokers(name)?;
         self.stage.await_complete().map(|()| self.note(Event::Return, Scope::All, until))
+    }
+
+    /// Until the chain leaves this cluster, the copy of a further topic is mostly behind.
+    fn keep_copy_behind(&mut self, active: &str) -> Result<(), String> {
+        let (standby, lag, end) =
+            (self.stage.setup.standby(0, active), Duration::from_millis(1_500), sys::now() + WATCHED);
+        while sys::now() < end && self.stage.active(0)? == active {
+            self.stage.refuse_for(standby, &self.seasonal.name, lag);
+            self.stage.machine.run_for(lag + lag / 3);
+        }
+        Ok(())
     }
 
     pub(super) fn stand_still(&mut self) -> Result<(), String> {

@@ -180,7 +180,7 @@ fn a_state_from_before_terms_is_of_the_first_one() {
 fn a_newer_format_is_not_read() {
     let (_directory, store) = store("newer");
     let newer = br#"{"format":11,"checksum":"","state":{}}"#;
-    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 10))));
+    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 11))));
 }
 
 #[test]

@@ -94,6 +94,9 @@ fn first_acks(input: &Input<'_>, client: &ClientHistory, window: Window) -> Hash
 fn old_acks_after(input: &Input<'_>, client: &ClientHistory, window: Window, first: Option<u64>) -> Vec<u64> {
     let Some(first) = first else { return Vec::new() };
     let late = client.acks.iter().filter(|a| within(window, a.at) && a.after > first);
+    // A resent batch is acknowledged with the offset of its copy.
+    let new = if window.to == Side::Primary { input.primary } else { input.secondary };
+    let late = late.filter(|a| !new.has_replicated(a.partition, a.offset, &a.value));
     late.filter(|a| input.side_of(a).is_some_and(|side| side != window.to)).map(|a| a.after).collect()
 }
 

@@ -165,13 +165,14 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Stall, paused: &[Lasts], ..NOTHING },
     Promise {
         event: Event::PartialOutage,
-        lost: &[Other("only in partitions without a leader, as at a failover")],
+        lost: &[Other("for partitions without a leader and transactions that cannot end, it is a failover")],
         errors: &[Abort, ConsumerError, ProducerError],
         paused: &[Pause(35)],
         ..RECONNECT
     },
     Promise {
         event: Event::Unprotected,
+        reordered: &[Retried, Other("in other topics, parts of its transactions come late")],
         repeated: &[Resent, UncopiedAgain, UncopiedCommits],
         errors: FAILOVER.errors,
         ..RECONNECT
