@@ -193,7 +193,13 @@ fn a_transaction_that_began_after_a_switch_outlasts_a_restart() {
     world.switch(SECONDARY);
     producer.send(&world.client, ORDERS, "c");
     let file = world.instances[0].config.with_file_name("state.json");
-    until_eq(|| std::fs::read_to_string(&file).is_ok_and(|state| state.contains("renewals")), &true);
+    until_eq(
+        || {
+            std::fs::read_to_string(&file)
+                .is_ok_and(|state| String::from_iter(state.split_whitespace()).contains(r#""begun":[["#))
+        },
+        &true,
+    );
 
     world.restart(|_| {});
 
