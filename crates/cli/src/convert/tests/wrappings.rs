@@ -75,6 +75,7 @@ fn gateways() -> Vec<String> {
         "[Unit]\nDescription=The gateway\n[Service]\nExecStart=/bin/gateway\nEnvironment=\"KAFKA_BOOTSTRAP_SERVERS=right:9092\" A=b\n".into(),
         "[Service]\nEnvironmentFile=-gateway.env\nExecStart=/bin/gateway\n".into(),
         "FROM conduktor/conduktor-gateway\nENV KAFKA_BOOTSTRAP_SERVERS right:9092\n".into(),
+        "GATEWAY_BACKEND_KAFKA_SELECTOR=file: { path: conf/clusters.yaml }\n".into(),
         "bootstrap.servers=right:9092\n".into(),
     ]
 }

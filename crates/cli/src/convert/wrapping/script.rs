@@ -94,8 +94,11 @@ fn assign(shell: &mut Workload, keyword: &str, text: &str, line: usize) {
 
 fn run(shell: &mut Workload, line: &str, number: usize, directory: &Path, found: &mut Vec<Workload>) {
     let all = words(line);
+    // `SELECTOR=file: { path: a }`, also with a space before the colon.
+    let is_mapping = all.len() > 1 && (all[1].starts_with(['{', ':']) || all[0].ends_with('{'));
     // In an environment file a value has spaces and no quotes: `JAAS=a.LoginModule required …;`, `SERVERS=a:1, b:1`.
-    let is_one_value = all.is_empty() || all.iter().any(|word| word == "required") || all[0].ends_with(',');
+    let is_one_value =
+        all.is_empty() || all.iter().any(|word| word == "required") || all[0].ends_with(',') || is_mapping;
     if let Some(variable) = Setting::assigned(line, number).filter(|_| is_one_value) {
         return shell.set(variable);
     }
