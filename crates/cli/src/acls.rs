@@ -6,7 +6,7 @@ use crate::{
 };
 use pointsman_control::{access::acls, text_file};
 use pointsman_core::{
-    access::acl::{Acls, Entry, Filter, Patterns, read_listing, typed_principal},
+    access::acl::{Acls, Entry, Filter, Patterns, Resource, read_listing, typed_principal},
     config::acls::{fault, written},
     limits::{ACLS, MAX_ACLS_FILE},
     support::text,
@@ -27,7 +27,14 @@ pub(crate) fn run(AclsArgs { action, file, about }: &AclsArgs) -> Result<ExitCod
     let file = file.as_deref().ok_or_else(|| Error::Usage("missing option '-f FILE'".into()))?;
     let (_, entries) = acls::read(file).map_err(|fault| fault.to_string())?;
     if matches!(action, AclsAction::List) {
-        return crate::say(&list(&entries, about));
+        let found = matching(&entries, about);
+        return crate::say(&if found.is_empty() { "no ACLs\n".into() } else { written(found, "") });
+    } else if matches!(action, AclsAction::Export) {
+        // No moment allows more than the end.
+        let mut found = matching(&entries, about);
+        found.sort_by_key(|entry| entry.permission);
+        let commands = found.into_iter().map(command).collect::<Result<String, _>>()?;
+        return crate::say(&format!("#!/bin/sh\nset -e\n{commands}"));
     }
     let (words, is_good) = check(file, entries, about);
     crate::say(&words).map(|success| if is_good { success } else { ExitCode::FAILURE })
@@ -82,7 +89,7 @@ fn read_input() -> Result<String, String> {
     text::decode(&bytes).map_err(|e| e.to_string())
 }
 
-fn list(entries: &BTreeSet<Entry>, about: &About) -> String {
+fn matching<'a>(entries: &'a BTreeSet<Entry>, about: &About) -> Vec<&'a Entry> {
     let (resource, name) = about.resources().next().unzip();
     let filter = Filter {
         resource,
@@ -92,8 +99,26 @@ fn list(entries: &BTreeSet<Entry>, about: &About) -> String {
         operation: about.operation,
         ..Filter::default()
     };
-    let found: Vec<&Entry> = entries.iter().filter(|entry| filter.matches(entry)).collect();
-    if found.is_empty() { "no ACLs\n".into() } else { written(found, "") }
+    entries.iter().filter(|entry| filter.matches(entry)).collect()
+}
+
+/// The line that adds an ACL to a cluster.
+fn command(
+    Entry { resource, pattern, name, principal, host, operation, permission }: &Entry,
+) -> Result<String, String> {
+    let target = match resource {
+        Resource::Cluster => "--cluster".into(),
+        Resource::User => format!("--user-principal={name}"),
+        _ => format!("--{}={name}", resource.word().to_lowercase().replace('_', "-")),
+    };
+    let (permission, operation) = (permission.word().to_lowercase(), operation.word().replace('_', ""));
+    let words =
+        [format!("--{permission}-principal={principal}"), format!("--{permission}-host={host}"), target];
+    let words = shlex::try_join(words.iter().map(String::as_str))
+        .map_err(|why| format!("the ACL for {name:?}: {why}"))?;
+    Ok(format!(
+        "${{KAFKA_ACLS:-kafka-acls.sh}} \"$@\" --add {words} --resource-pattern-type {pattern} --operation {operation}\n"
+    ))
 }
 
 /// The answer, and whether it is a good one.

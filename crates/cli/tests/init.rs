@@ -4,9 +4,10 @@ use crate::support::{BINARY, Scratch, ground, spawn};
 use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
 use pointsman_testkit::{
     etcd::etcd_or_skip,
-    kafka::free_ports,
-    process::wait_for,
+    kafka::{self, free_ports},
+    process::{run, wait_for},
     security::{Files, PASSWORD},
+    skip::kafka_or_skip,
 };
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 use tokio::task::block_in_place;
@@ -200,4 +201,44 @@ async fn with_etcd_it_writes_a_fleet_that_runs() {
     let _process = spawn(&desk.dir().join("pointsman.yaml"), desk.dir());
     desk.until_printed("readiness --wait 10s", "): ready");
     desk.until_printed("status --json", "\"on_state_loss\":\"fence\"");
+}
+
+#[test]
+#[ignore = "needs Apache Kafka"]
+fn it_takes_over_exported_acls_and_quotas_from_apache_kafka() {
+    let Some(kafka) = kafka_or_skip("it_takes_over_exported_acls_and_quotas_from_apache_kafka") else {
+        return;
+    };
+    let guarded = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+    ];
+    let properties = guarded.map(|(key, value)| (key.into(), value.into())).to_vec();
+    let spec = kafka::ClusterSpec { properties, ..kafka::ClusterSpec::new("guarded", 1) };
+    let (desk, primary) = (Desk::new(), kafka::Cluster::start(&kafka, spec).expect("a cluster"));
+    let (runtime, server) = (tokio::runtime::Runtime::new().expect("a runtime"), primary.bootstrap());
+    let secondary = runtime.block_on(open("b"));
+    Files::make(Path::new(BINARY), desk.dir()).expect("a user");
+    let acls = "- { allow: \"User:CN=it's $a b\", operations: [DESCRIBE_CONFIGS], topic: orders }\n- { deny: 'User:*', operations: [WRITE], transactional_id: '*' }\n";
+    fs::write(desk.dir().join("own.yaml"), acls).expect("a file");
+    let (script, tool) =
+        (desk.command("acls export -f own.yaml").1, kafka.tool("org.apache.kafka.tools.AclCommand"));
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &script, "sh"]).env("KAFKA_ACLS", tool.get_program()).args(tool.get_args());
+    run("the script", shell.args(["--bootstrap-server", &server])).expect("ACLs");
+    let quota = format!(
+        "--bootstrap-server {server} --alter --user alice --add-config producer_byte_rate=50000,consumer_byte_rate=9e15,request_percentage=5"
+    );
+    run("kafka-configs", kafka.tool("kafka.admin.ConfigCommand").args(quota.split(' '))).expect("a quota");
+    let init = |options| desk.command(&format!("init {server} {} {options}", secondary.addresses()[0])).1;
+
+    let (anonymous, printed) = (init("-o anonymous.yaml"), init("--users-file users.scram --synchronous"));
+
+    assert!(anonymous.contains("warning: the primary has ACLs"), "{anonymous}");
+    assert!(printed.contains("warning: the quota request_percentage of user alice"), "{printed}");
+    assert_eq!(desk.command("acls list -f pointsman-acls.yaml"), desk.command("acls list -f own.yaml"));
+    let text = desk.read("pointsman.yaml");
+    for words in ["pointsman-acls.yaml", "principal: alice, produce: 50000B/s", "replication: synchronous"] {
+        assert!(text.contains(words), "{text}");
+    }
 }

@@ -7,7 +7,7 @@ use std::{net::IpAddr, path::PathBuf};
 /// The heading of the options of which only one may be given, once.
 pub(super) const RESOURCE: &str = "Resource";
 
-/// Import, list and check the ACLs of clients
+/// Import, export, list and check the ACLs of clients
 ///
 /// A running Pointsman uses the changed `authorization.acls_file` within a second. Super users are in the configuration, not in this file.
 /// `import` leaves out ACLs for a host name, and reports them: Kafka compares addresses, so they never apply.
@@ -34,6 +34,8 @@ pub(crate) enum AclsAction {
     Import { listing: Option<PathBuf> },
     /// Print the ACLs that match all options
     List,
+    /// Print them as a shell script for `kafka-acls.sh`, which gets the arguments of the script
+    Export,
     /// Find faults of the file. With a principal, an operation and a resource: tell whether that is allowed, and by which ACLs
     Check,
 }

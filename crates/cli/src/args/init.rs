@@ -35,6 +35,9 @@ pub(crate) struct InitArgs {
     /// The address of the admin API, on loopback
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:9901")]
     pub(crate) admin_listen: SocketAddr,
+    /// Acknowledge a write only when the standby has it
+    #[arg(long)]
+    pub(crate) synchronous: bool,
 
     /// A client.properties of Java or librdkafka with TLS and the login, for both clusters
     #[arg(long, alias = "command-config", value_name = "FILE", help_heading = CLUSTERS)]
@@ -61,7 +64,7 @@ pub(crate) struct InitArgs {
     /// Clients log in with SCRAM-SHA-512, as one of these users
     #[arg(long, value_name = "FILE", help_heading = CLIENTS)]
     pub(crate) users_file: Option<PathBuf>,
-    /// What they may do [default: everything]
+    /// What they may do [default: the ACLs of the primary]
     #[arg(long, value_name = "FILE", requires = "users_file", help_heading = CLIENTS)]
     pub(crate) acls_file: Option<PathBuf>,
     /// Serve other machines without a login, although the clusters need one

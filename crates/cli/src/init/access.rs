@@ -6,7 +6,9 @@ use super::{
     properties::Properties,
 };
 use crate::{convert::quoted, output::File};
-use std::path::Path;
+use pointsman_control::text_file;
+use pointsman_core::limits::MAX_CONFIG;
+use std::{collections::BTreeSet, path::Path};
 
 /// Keys that only librdkafka has, and whose values can have a backslash.
 const RAW: [&str; 3] = ["sasl.username", "sasl.password", "sasl.oauthbearer.client.secret"];
@@ -140,7 +142,14 @@ impl Reader<'_> {
 
     /// A file that the properties contain as PEM, or name.
     fn file(&mut self, what: &str, inline: &[&str], named: &[&str]) -> Result<Option<String>, String> {
-        if let Some(text) = self.content(inline)? {
+        let folder = self
+            .value(named)?
+            .map(|path| self.located(&path))
+            .transpose()?
+            .filter(|path| what == "ca" && Path::new(path).is_dir());
+        let collected =
+            folder.map(|path| certificates(&path).map_err(|why| format!("ssl.ca.location: {path}: {why}")));
+        if let Some(text) = self.content(inline)?.map(Ok).or(collected).transpose()? {
             let name = format!("{}-{what}.pem", self.source.prefix);
             self.files.push(File::secret(name.clone(), pem(&text)));
             return Ok(Some(quoted(&name)));
@@ -269,6 +278,22 @@ fn reference(text: &str) -> Option<&str> {
 fn variable(text: &str) -> Option<&str> {
     let name = reference(text).map(|inner| inner.strip_prefix("env:").unwrap_or(inner))?;
     (!name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')).then_some(name)
+}
+
+/// The certificates in the files of a folder. Links name most of them several times.
+fn certificates(folder: &str) -> Result<String, String> {
+    const MARKS: [&str; 2] = ["-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"];
+    let paths =
+        std::fs::read_dir(folder).map_err(|error| error.to_string())?.flatten().map(|entry| entry.path());
+    let texts = Vec::from_iter(
+        paths.filter(|path| path.is_file()).flat_map(|path| text_file::read_up_to(&path, MAX_CONFIG)),
+    );
+    let bodies = texts
+        .iter()
+        .flat_map(|text| text.split(MARKS[0]).skip(1))
+        .filter_map(|rest| rest.split_once(MARKS[1]));
+    let all = String::from_iter(BTreeSet::from_iter(bodies.map(|(body, _)| MARKS.join(body))));
+    if all.is_empty() { Err("the folder has no readable certificate in PEM".into()) } else { Ok(all) }
 }
 
 /// Restores the line breaks that continued lines have lost.

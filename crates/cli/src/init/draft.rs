@@ -1,6 +1,6 @@
 //! The text of the recommended configuration.
 
-use crate::{args::InitArgs, convert::quoted};
+use crate::{args::InitArgs, convert::quoted, output::File};
 use pointsman_core::config::Address;
 use std::{
     fmt,
@@ -17,6 +17,10 @@ pub(super) struct Draft<'a> {
     /// The first port, and the number of ports.
     pub(super) listen: (SocketAddr, u16),
     pub(super) excluded: Vec<String>,
+    /// Those of the primary.
+    pub(super) acls: Option<File>,
+    /// Each as YAML.
+    pub(super) limits: Vec<String>,
 }
 
 pub(super) struct Cluster {
@@ -54,7 +58,11 @@ impl Draft<'_> {
         };
         let tls = file(args.cert_file.as_ref())?.zip(file(args.key_file.as_ref())?);
         let users = file(args.users_file.as_ref())?;
-        let acls = file(args.acls_file.as_ref())?.map(|file| format!("{{ acls_file: {file} }}"));
+        let acls = file(args.acls_file.as_ref())?
+            .or(self.acls.as_ref().map(|file| quoted(&file.name)))
+            .map(|file| format!("{{ acls_file: {file} }}"));
+        let replication = if args.synchronous { "synchronous" } else { "asynchronous" };
+        let limits = format!("  # the quotas of the primary\n      - {}", self.limits.join("\n      - "));
         let copy = format!("{{ exclude: {} }}   # each cluster has its own", list(&self.excluded));
         Ok(Mapping::default()
             .with("listen", quoted(&format!("{first}{last}")))
@@ -62,7 +70,7 @@ impl Draft<'_> {
             .with("chain", "[primary, secondary]".to_owned())
             .with(
                 "replication",
-                "asynchronous   # copies topics, records and commits to the standby".to_owned(),
+                format!("{replication}   # copies topics, records and commits to the standby"),
             )
             .with(
                 "failover",
@@ -74,6 +82,7 @@ impl Draft<'_> {
                 "sasl",
                 users.as_ref().map(|file| format!("{{ mechanisms: [SCRAM-SHA-512], users_file: {file} }}")),
             )
+            .with("limits", (!self.limits.is_empty()).then_some(limits))
             .with("authorization", acls.or(users.map(|_| "allow_everything".into()))))
     }
 

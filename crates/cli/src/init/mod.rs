@@ -7,6 +7,8 @@ mod discover;
 mod draft;
 mod jaas;
 mod properties;
+mod quotas;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod trial;
@@ -56,11 +58,15 @@ fn write(args: &InitArgs) -> Result<String, String> {
     let name =
         args.output.file_name().and_then(OsStr::to_str).ok_or("--output must name a file, in UTF-8")?;
     let directory = args.output.parent().unwrap_or(Path::new(""));
-    let (mut draft, mut files) = first_draft(args, name.rsplit_once('.').map_or(name, |(stem, _)| stem))?;
-    let paths = Vec::from_iter(
+    let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+    let (mut draft, mut files) = first_draft(args, stem)?;
+    let mut paths = Vec::from_iter(
         [name].into_iter().chain(files.iter().map(|file| &*file.name)).map(|name| directory.join(name)),
     );
-    if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
+    let acls_name = format!("{stem}-acls.yaml");
+    let acls_path =
+        (args.users_file.is_some() && args.acls_file.is_none()).then(|| directory.join(&acls_name));
+    if let Some(path) = paths.iter().chain(&acls_path).find(|path| path.symlink_metadata().is_ok()) {
         return Err(format!(
             "{} exists already; move it, or choose another name with --output",
             path.display()
@@ -71,9 +77,13 @@ fn write(args: &InitArgs) -> Result<String, String> {
         let config = trial.load(draft.text()?)?;
         check_entrance(args, &config)?;
         let warnings = discover::complete(&mut draft, &config).await?;
-        trial.load(draft.text()?).map(|_| warnings)
+        let terms = terms::take_over(&mut draft, &config, acls_name).await?;
+        trial.add(draft.acls.as_slice())?;
+        trial.load(draft.text()?).map(|_| warnings + &terms)
     })?;
     files.push(File::public(name.to_owned(), draft.text()?));
+    paths.extend(acls_path.filter(|_| draft.acls.is_some()));
+    files.extend(draft.acls);
     output::write(directory, &files, false)?;
     Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).chain([warnings]).collect())
 }
@@ -101,7 +111,10 @@ fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<Fil
     }
     let interface = if args.advertise.is_some() { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
     let first = args.listen.unwrap_or((interface, FIRST_PORT).into());
-    Ok((Draft { args, clusters, listen: (first, 1), excluded: Vec::new() }, all))
+    Ok((
+        Draft { args, clusters, listen: (first, 1), excluded: Vec::new(), acls: None, limits: Vec::new() },
+        all,
+    ))
 }
 
 /// Refuses to open a cluster to the network that was closed to it.

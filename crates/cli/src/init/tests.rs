@@ -89,6 +89,23 @@ fn a_fault_names_its_cause_and_no_secret() {
 }
 
 #[test]
+fn a_folder_of_authorities_becomes_one_file() {
+    let folder = pointsman_testkit::process::run_dir().join("authorities");
+    let properties = format!("security.protocol=SSL\nssl.ca.location={}", folder.display());
+    std::fs::create_dir_all(folder.join("java")).unwrap();
+    assert!(read(&properties).is_err_and(|why| why.starts_with("ssl.ca.location")));
+    let [a, b] = ["AAAA", "BBBB"]
+        .map(|body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n"));
+    for (name, text) in
+        [("a.pem", &*a), ("1f2e.0", &a), ("b.crt", &b.replace('\n', "\r\n")), ("README", "ours")]
+    {
+        std::fs::write(folder.join(name), text).unwrap();
+    }
+
+    assert_eq!(read(&properties).unwrap().1, [a + &b]);
+}
+
+#[test]
 fn bytes_that_are_not_utf_8_are_latin_1_as_in_java() {
     let file = [PLAIN.as_bytes(), b"sasl.jaas.config=M required username=u password='gr\xfcn';"].concat();
     assert_eq!(read(file).unwrap().1, ["grün\n"]);

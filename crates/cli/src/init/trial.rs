@@ -20,7 +20,11 @@ impl Trial {
         let made = DirBuilder::new().mode(0o700).create(&path);
         made.map_err(|error| format!("{} cannot be written: {error}", parent.display()))?;
         let trial = Self(path);
-        output::write(&trial.0, files, false).map(|()| trial)
+        trial.add(files).map(|()| trial)
+    }
+
+    pub(super) fn add(&self, files: &[File]) -> Result<(), String> {
+        output::write(&self.0, files, false)
     }
 
     /// Faults name only their key, because the user has no file to look at.

@@ -6,6 +6,7 @@ mod copier;
 pub(crate) mod rights;
 mod schemas;
 pub mod settings;
+pub mod terms;
 
 use crate::{
     cluster_id::cluster_id,

@@ -2,6 +2,7 @@
 //!
 //! Nothing here retries or has a deadline: each caller sets its own. Topics are named by name, never by id.
 
+pub(crate) mod access;
 pub(crate) mod groups;
 mod membership;
 pub(crate) mod offsets;

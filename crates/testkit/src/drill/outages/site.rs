@@ -73,10 +73,7 @@ impl Site {
             _relays: relays,
         };
         for number in 0..3 {
-            let mut text = site.init(number, &primary)?;
-            if shape.is_synchronous {
-                text = text.replace("asynchronous", "synchronous");
-            }
+            let text = site.init(number, &primary, shape)?;
             site.instances.push(Instance::start(
                 binary,
                 run_dir(),
@@ -89,7 +86,7 @@ impl Site {
     }
 
     /// The file of an instance. On one machine it needs a name.
-    fn init(&self, number: u8, primary: &str) -> Result<String, String> {
+    fn init(&self, number: u8, primary: &str, shape: Shape) -> Result<String, String> {
         let (host, admin, slot) = (host(number), self.ports[0], self.ports[1]);
         let (file, etcd) = (
             run_dir().join(format!("init-{host}-{admin}.yaml")),
@@ -99,7 +96,13 @@ impl Site {
             "init {primary} {} --etcd {etcd} --listen {host}:{slot} --admin-listen {host}:{admin} --peer-listen {host}:0 -o",
             self.clusters[1].bootstrap()
         );
-        process::run("pointsman init", Command::new(&self.binary).args(line.split(' ')).arg(&file))?;
+        process::run(
+            "pointsman init",
+            Command::new(&self.binary)
+                .args(line.split(' '))
+                .arg(&file)
+                .args(shape.is_synchronous.then_some("--synchronous")),
+        )?;
         let text = fs::read_to_string(&file).map_err(|error| format!("{}: {error}", file.display()))?;
         Ok(text.replace("fleet: {", &format!("fleet: {{ instance: {host},")))
     }

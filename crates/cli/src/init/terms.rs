@@ -1,0 +1,58 @@
+//! The clusters see all clients as Pointsman's user. So the draft takes over what the primary denies them, or says what it cannot.
+
+use super::{draft::Draft, quotas};
+use crate::output::File;
+use pointsman_control::live::terms::{self, Terms};
+use pointsman_core::config::{
+    Config,
+    acls::{fault, written},
+};
+
+const RIGHTS: &str = "each client may do all that Pointsman's user may";
+
+/// Returns a line for each thing that the user has to know. `acls_name`: for a new file.
+pub(super) async fn take_over(
+    draft: &mut Draft<'_>,
+    config: &Config,
+    acls_name: String,
+) -> Result<String, String> {
+    let [primary, secondary] =
+        [0, 1].map(|at| Box::pin(terms::ask(&config.clusters[at], &draft.clusters[at].servers[0])));
+    let (primary, secondary) = tokio::join!(primary, secondary);
+    let primary = primary.map_err(|why| format!("the primary cannot be asked for its ACLs: {why}"))?;
+    let has_logins = draft.args.users_file.is_some()
+        || draft.clusters[0].sasl.is_some()
+        || draft.clusters[0].tls.is_some();
+    let mut lines = Vec::from_iter(acls(draft, &primary, acls_name, has_logins));
+    match &primary.quotas {
+        Ok(all) => {
+            let (limits, left) = quotas::limits(all, draft.args.users_file.is_some());
+            lines.extend((!limits.is_empty()).then(|| "the primary's quotas are now limits; a quota counts for each broker, and a limit for all together".into()));
+            lines.extend(left.iter().map(|quota| format!("warning: the quota {quota} is not taken over")));
+            draft.limits = limits;
+        }
+        Err(why) if has_logins => lines.push(format!("warning: the primary's quotas cannot be read ({why}), and are not taken over; that needs DescribeConfigs on the cluster")),
+        Err(_) => {}
+    }
+    if let Ok(secondary) = secondary {
+        let [near, far] = [primary, secondary].map(|of| of.round_trip.as_secs_f64() * 1e3);
+        lines.push(format!("a round trip takes {near:.1} ms to the primary and {far:.1} ms to the secondary; with --synchronous a failover loses nothing, and each write with acks=all takes at least {far:.1} ms longer"));
+    }
+    Ok(lines.iter().flat_map(|line| [line, "\n"]).collect())
+}
+
+fn acls(draft: &mut Draft<'_>, primary: &Terms, name: String, has_logins: bool) -> Option<String> {
+    let has_users = draft.args.users_file.is_some();
+    match &primary.acls {
+        _ if draft.args.acls_file.is_some() => None,
+        Ok(None) => has_users.then(|| "the primary has no authorizer, so each user may do everything".into()),
+        Ok(Some(all)) if has_users => {
+            let usable = Vec::from_iter(all.iter().filter(|entry| fault(entry).is_none()));
+            let line = format!("{name} has {} of the primary's {} ACLs; add its super users and allow_everyone_if_no_acl_found to authorization yourself", usable.len(), all.len());
+            draft.acls = Some(File::public(name, written(usable, "")));
+            Some(line)
+        }
+        Ok(Some(_)) => Some(format!("warning: the primary has ACLs, but {RIGHTS}; with --users-file they are taken over")),
+        Err(why) => has_logins.then(|| format!("warning: the primary's ACLs cannot be read ({why}), so {RIGHTS}; give it Describe on the cluster, or use --acls-file")),
+    }
+}
