@@ -9,13 +9,13 @@
 //! operation that is not ready has registered the task's waker, so waiting needs no further work. If a queue is full,
 //! the other side is not read: its data stays in the kernel, and TCP slows the sender down.
 
+mod deadlines;
 mod lockstep;
 mod moves;
 mod paused;
 mod permit;
 mod records;
 mod requests;
-mod silence;
 
 use crate::{
     dial,
@@ -317,17 +317,6 @@ impl Connection {
             let detail = "the client closed its connection before its last requests were delivered";
             self.close(CloseReason::ClientClosed, detail.into());
         }
-    }
-
-    /// Whether a deadline has passed. If not, the task is woken at the next one.
-    fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
-        let due = self.deadline().min(self.check_silence());
-        let is_due = self.timer.poll(due, self.now, &self.shared, cx);
-        if is_due {
-            self.now = self.shared.now();
-            self.tick();
-        }
-        is_due
     }
 
     /// Releases the buffers, because the task is about to wait.

@@ -249,6 +249,7 @@ impl Chain {
             reason = format!("{reason}: {why}");
         }
         let loss = self.one_log.as_mut().and_then(|logs| logs.sync.loss.take());
+        let loss = loss.or_else(|| self.unprotected_words().filter(|_| switch.reason == Reason::QuorumLost));
         if let Some(loss) = if switch.to.is_some() { loss } else { self.loss_words(None) } {
             reason = format!("{reason}; {loss}");
         }

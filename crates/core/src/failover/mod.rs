@@ -22,6 +22,7 @@
 //! A fence or a command that was meant for another generation is void.
 
 mod command;
+mod drained;
 mod following;
 pub mod moves;
 mod parting;
@@ -35,6 +36,7 @@ mod switch_points;
 mod tests;
 
 pub use command::{Command, Refusal};
+pub use drained::{Drained, Ended};
 pub use policy::Unready;
 pub use rescue::Rescue;
 pub use saved::{Phases, Placeholder, Saved, SavedPlaceholders, SavedRenewal};
@@ -42,7 +44,7 @@ pub use steps::{Action, Input};
 pub use switch::{Reason, Switch};
 pub use switch_points::{
     SwitchPoint,
-    drain::{Consumers, Drained, Ended, Term},
+    drain::{Consumers, Term},
     readers::{Readers, Reading},
 };
 

@@ -305,7 +305,7 @@ impl Topics {
     pub fn set_waiting(&mut self, topic: &Arc<str>, cluster: Option<ClusterId>) {
         match cluster {
             Some(cluster) => {
-                _ = self.ids.entry(WAITING).or_default().entry(topic.clone()).or_insert(cluster.0.to_string())
+                self.ids.entry(WAITING).or_default().entry(topic.clone()).or_insert(cluster.0.to_string());
             }
             None => self.forget_id(WAITING, topic),
         }

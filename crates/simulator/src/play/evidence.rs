@@ -15,6 +15,7 @@ pub(super) enum Scope {
     Chain(usize),
     Cluster(&'static str),
     Orders,
+    Payments,
 }
 
 impl Play {
@@ -61,6 +62,7 @@ impl Play {
         let last = self.stage.setup.chains.len() - 1;
         match (scope, topic) {
             (Scope::Orders, _) => topic == 0,
+            (Scope::Payments, _) => topic == 3,
             (_, 0) => self.has_chain(scope, 0) || (self.migrations > 0 && self.has_chain(scope, last)),
             (_, 1) => self.has_chain(scope, 0),
             _ => self.has_chain(scope, last),
@@ -72,7 +74,7 @@ impl Play {
             Scope::All => true,
             Scope::Chain(meant) => meant == chain,
             Scope::Cluster(name) => self.stage.setup.chains[chain].contains(&name),
-            Scope::Orders => false,
+            Scope::Orders | Scope::Payments => false,
         }
     }
 

@@ -15,6 +15,8 @@ use std::time::Duration;
 
 /// How long a fault stays after the move that it has caused. The judge allows no pause of this length.
 const AFTERWARDS: Duration = Duration::from_secs(20);
+/// The longest fence of a rescue.
+const FENCE: Duration = Duration::from_secs(8);
 /// Longer than `unavailable_after`.
 const WATCHED: Duration = Duration::from_secs(35);
 
@@ -28,7 +30,7 @@ impl Play {
         let since = sys::now();
         match how {
             Impairment::BelowMinimum | Impairment::Leaderless => {
-                cluster.in_sync(&topic, 0).into_iter().take(2).for_each(|broker| cluster.kill(broker))
+                cluster.in_sync(&topic, 0).into_iter().take(2).for_each(|broker| cluster.kill(broker));
             }
             Impairment::Mute => {
                 let (broker, action) = (cluster.leader(&topic, 0), Action::Delay(3 * WATCHED));
@@ -45,11 +47,17 @@ impl Play {
         self.stage.machine.run_for(AFTERWARDS);
         let until = sys::now();
         self.note_during(Event::PartialOutage, Scope::All, outage.clone(), None);
-        // A transaction that cannot end keeps its records from an asynchronous copy.
-        if how == Impairment::Leaderless
-            || (self.payments.is_some() && self.stage.setup.synchronous.is_none())
-        {
-            self.note_during(Event::Failover, Scope::All, outage, Some(Loss { until, is_final: false }));
+        let loss = Some(Loss { until, is_final: false });
+        if how == Impairment::Leaderless {
+            self.note_during(Event::Failover, Scope::All, outage, loss);
+        } else if self.stage.setup.synchronous.is_none() {
+            // A transaction that cannot end keeps its records from an asynchronous copy.
+            self.note_during(
+                Event::Failover,
+                Scope::Payments,
+                outage.end.saturating_sub(FENCE)..outage.end,
+                loss,
+            );
         }
         cluster.clear_injected();
         self.stage.restart_brokers(name)?;

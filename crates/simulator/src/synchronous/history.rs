@@ -27,6 +27,8 @@ pub(super) struct Told {
     pub(super) refusals: Vec<(String, bool)>,
     /// What clients have noticed themselves.
     pub(super) faults: Vec<String>,
+    /// A topic was not in sync at a failover. Its last records have new offsets, and so have those of its transactions.
+    pub(super) has_waited: bool,
     /// On a day with a lagging copy: the first cluster is gone.
     pub(super) is_lost: bool,
 }
@@ -50,7 +52,16 @@ impl History {
     pub(super) fn judge(&self, found: &BTreeMap<Place, String>, has_crashed: bool) -> Vec<String> {
         let told = self.told();
         let parts = |value: &String| found.values().filter(|known| *known == value).count();
-        let lost = told.records.iter().filter(|(_, place, value)| found.get(place) != Some(value));
+        let has_moved = |place: &Place, value| {
+            told.has_waited
+                && found
+                    .range(place.clone()..(place.0.clone(), place.1, i64::MAX))
+                    .any(|(_, known)| known == value)
+        };
+        let lost = told
+            .records
+            .iter()
+            .filter(|(_, place, value)| found.get(place) != Some(value) && !has_moved(place, value));
         let mut faults = Vec::from_iter(
             lost.map(|(how, place, value)| format!("the {how} record {value} is not at {place:?}")),
         );
@@ -73,7 +84,12 @@ impl History {
                         && !writer.starts_with("Creator"),
                 ),
                 ("is out of order", is_first && last.insert((topic, index, writer), number) > Some(number)),
-                ("follows a jump", topic == LOG && next.insert(index, offset + 1).unwrap_or(0) != *offset),
+                (
+                    "follows a jump",
+                    topic == LOG
+                        && !told.has_waited
+                        && next.insert(index, offset + 1).unwrap_or(0) != *offset,
+                ),
             ];
             faults.extend(
                 checks

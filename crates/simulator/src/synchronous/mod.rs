@@ -167,7 +167,7 @@ impl Day {
             self.stage.machine.finish(task, PATIENCE).ok_or_else(|| format!("the client {role:?} is stuck"))
         })?;
         // A switch can abort a transaction whose end is in flight. So does a restart while no cluster serves.
-        let must_go_on = self.failovers > before && trouble != Switch;
+        let must_go_on = self.failovers > before && trouble != Switch && !self.history.told().has_waited;
         self.history.judge_refusals(must_go_on, crashes || trouble == Crash);
         Ok(())
     }
@@ -203,14 +203,24 @@ impl Day {
         self.stage.bring_back()
     }
 
-    /// If the standby may not take over, the lost cluster has to return.
+    /// If the standby may not take all topics over, the lost cluster has to return.
     fn await_failover(&mut self, must: bool) -> Result<(), String> {
         let standby = self.clusters[1];
-        if self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain))?["active"]
-            == standby
-        {
+        let chain =
+            self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain))?;
+        if chain["active"] == standby {
             self.clusters.reverse();
             self.failovers += 1;
+            let waits = |chain: &Value| chain["one_log"]["synchronous"]["waiting_topics"][0].is_string();
+            if waits(&chain) && must {
+                return Err("a topic with a healthy standby waits".into());
+            } else if waits(&chain) {
+                self.history.told().has_waited = true;
+                self.stage.bring_back()?;
+                self.wait("a topic still waits", |chain| {
+                    chain["one_log"]["synchronous"]["protected"] == true && !waits(chain)
+                })?;
+            }
             return Ok(());
         }
         if must { Err("a healthy standby has not taken over".into()) } else { self.stage.bring_back() }

@@ -173,7 +173,7 @@ impl Reconciler {
             match copied.await {
                 Ok(()) => {}
                 Err(why) if goes_on => {
-                    tracing::warn!(virtual_cluster = id.name(), "the failover goes on, although {why}")
+                    tracing::warn!(virtual_cluster = id.name(), "the failover goes on, although {why}");
                 }
                 Err(why) => return cancelled(id, generation, &why),
             }

@@ -176,7 +176,7 @@ impl Reconciler {
         {
             metrics.open.visit(&mut |client| {
                 is_written |=
-                    client.topics.iter().any(|(topic, used)| used.produces && topics.contains(topic))
+                    client.topics.iter().any(|(topic, used)| used.produces && topics.contains(topic));
             });
         }
         is_written
@@ -206,7 +206,7 @@ impl Reconciler {
         let (served, mut used) = (self.served_by(chain), active.inspector.found.doubted());
         let (_, metrics) = self.around.metrics.iter().find(|(name, _)| chain.is_of(name))?;
         metrics.open.visit(&mut |client| {
-            used.extend(client.topics.keys().filter(|topic| lacking.contains(topic)).cloned())
+            used.extend(client.topics.keys().filter(|topic| lacking.contains(topic)).cloned());
         });
         used.iter()
             .find(|topic| lacking.contains(topic) && served.has(topic))

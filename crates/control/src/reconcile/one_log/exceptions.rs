@@ -55,7 +55,7 @@ impl ChainLogs {
 
 impl Chain {
     /// What a failover to a standby in sync means for the excepted topics.
-    pub(super) fn unprotected_words(&self) -> Option<String> {
+    pub(in super::super) fn unprotected_words(&self) -> Option<String> {
         let effect = if self.copy.synchronous.unclean_failover {
             "may lack acknowledged records"
         } else {

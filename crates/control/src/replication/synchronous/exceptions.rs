@@ -62,9 +62,11 @@ pub(super) async fn run(standby: Standby) {
             standby.present().unprotected.keys().filter(|topic| !flawed.contains_key(*topic)),
             now,
         );
+        // While the active cluster is silent no copy can begin, and a failover needs each topic that is in sync.
+        let answered = link.source.cluster.ends.polled().filter(|_| link.is_awaited()).unwrap_or(now);
         let due = flawed.iter().filter(|(topic, _)| link.awaits(topic));
         let behind = BTreeMap::from_iter(due.filter_map(|(topic, since)| {
-            Some((topic.clone(), standby.lack(topic, now.saturating_sub(*since))?))
+            Some((topic.clone(), standby.lack(topic, answered.saturating_sub(*since))?))
         }));
         if !behind.is_empty() {
             standby.vote(Vote::TopicsBehind(behind));

@@ -1,3 +1,5 @@
+//! Which partitions count as unavailable, and as in use.
+
 use super::*;
 use crate::cluster::{complaints::coordinator_partition, topology::Topic};
 
