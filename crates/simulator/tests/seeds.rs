@@ -41,6 +41,9 @@ fn the_first_seeds_have_no_violation() {
 fn the_first_single_episodes_have_no_violation() {
     simulate("--seeds 3000001..3000005");
     simulate("--seeds 4000001..4000021");
+    // A new topic on a cluster that hangs, and a batch that is resent to a topic which has waited.
+    simulate("--seed 4000097");
+    simulate("--seed 4000173");
 }
 
 #[test]

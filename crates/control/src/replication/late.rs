@@ -13,8 +13,9 @@ use pointsman_core::{
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
         OPEN, Rule, Span,
-        copy::{DeletedKeys, FetchedBatch, ForeignRecords, LateRecords, Owed},
+        copy::{DeletedKeys, Fetched, FetchedBatch, ForeignRecords, LateRecords, Owed},
         standby::Delivered,
+        synchronous::RecentBatches,
     },
     observe::replication::Discarded,
 };
@@ -90,6 +91,9 @@ impl Deliverer {
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
             let fetched = holder.read_on(log, offset, true).await?;
             fetched.batches()?.iter().try_for_each(|batch| records.add(batch))?;
+            if tail.is_none() {
+                self.note_waiting(log, &place, &fetched);
+            }
             if records.wanted() == Some(offset) {
                 return Err(self.link.target.transient("a transaction is still open"));
             }
@@ -112,6 +116,21 @@ impl Deliverer {
             self.drop_deleted(&mut delivery, history, end).await?;
         }
         Ok(delivery)
+    }
+
+    /// The producers of a waiting topic resend only after the delivery. With a third cluster the term of their ids is not certain.
+    fn note_waiting(&self, log: &Log, place: &Span, fetched: &Fetched) {
+        let (around, view, own) = (&self.link.around, self.link.view(), RecentBatches::default());
+        let former = around.producers.as_ref().and_then(|producers| producers.term.checked_sub(1));
+        let is_meant =
+            view.topics.is_waiting(&log.0) && view.sides.len() == 2 && place.cluster == self.link.target.id;
+        let Some(term) = former.filter(|_| is_meant).map(RecentBatches::late) else { return };
+        for table in [&own, &around.recent] {
+            table.note((term, log), place, fetched, self.link.now());
+        }
+        if let Some(facts) = &around.facts {
+            own.seal(term).into_iter().for_each(|fact| facts.note(fact));
+        }
     }
 
     /// Reads both logs in full: the standby's from the offset `history` on, and the active cluster's up to `end`.

@@ -107,6 +107,9 @@ impl History {
                 _ => {}
             }
         }
-        [faults, told.faults.clone()].concat()
+        // All commits are for the topic that can lose its protection.
+        let noticed =
+            told.faults.iter().filter(|fault| !(told.has_waited && fault.contains("has gone back")));
+        faults.into_iter().chain(noticed.cloned()).collect()
     }
 }

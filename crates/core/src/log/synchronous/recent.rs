@@ -65,6 +65,11 @@ impl RecentBatches {
         !table.is_sealed
     }
 
+    /// What stands for a term in the source of its late batches. They are in the log, but not at their numbers.
+    pub const fn late(term: u32) -> u32 {
+        !term
+    }
+
     /// The number of the batch with this epoch, first sequence and count of records.
     pub fn find(&self, source: &BatchSource, batch: (i16, i32, i32)) -> Option<i64> {
         let table = lock(&self.table);

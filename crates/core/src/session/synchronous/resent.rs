@@ -52,8 +52,10 @@ impl Session {
                 let batch = exchange.scan.partitions.get(at).filter(|batch| batch.refused.is_none())?;
                 let (producer, partition) =
                     (batch.producer?, (exchange.scan.topics[batch.topic].name.clone()?, batch.index));
-                let number = copied_number(copied, &partition, (producer, count), cx)?;
-                self.has_kept(&partition, number + i64::from(count)).then_some((partition, number))
+                let [copy, late] = copied_numbers(copied, &partition, (producer, count), cx)?;
+                let number =
+                    copy.filter(|number| self.has_kept(&partition, number + i64::from(count))).or(late)?;
+                Some((partition, number))
             });
             if let Some((duplicate, exchange)) = duplicate.zip(self.pipeline.get_mut(id)) {
                 exchange.scan.partitions[at].refused = NonZero::new(DUPLICATE_SEQUENCE_NUMBER);
@@ -63,18 +65,21 @@ impl Session {
     }
 }
 
-/// The number that the cluster of a former term has given a batch of so many records.
-fn copied_number(
+/// The number that the cluster of a former term has given a batch of so many records: if it was copied, and if it has come late.
+fn copied_numbers(
     (term, recent): (u32, &RecentBatches),
     partition: &Partition,
     (batch, count): (Producer, i32),
     cx: &Context<'_>,
-) -> Option<i64> {
+) -> Option<[Option<i64>; 2]> {
     let is_older = cx.active.producer_ids.is_of_another_term(batch.id) && !batch.is_transactional;
     let ids = (is_older && Rule::Resend.holds()).then(|| cx.active.producer_ids.in_term(term))?;
     let placement = cx.virtual_cluster.migrated().and_then(|all| all.get(&partition.0));
     let upstream = placement
         .map_or_else(|| ids.upstream(batch.id), |placement| ids.after_moves(batch.id, placement.moves));
-    let find = |id, sequence| recent.find(&(term, id, partition.clone()), (batch.epoch, sequence, count));
-    find(upstream, batch.sequence).or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
+    Some([term, RecentBatches::late(term)].map(|term| {
+        let find = |id, sequence| recent.find(&(term, id, partition.clone()), (batch.epoch, sequence, count));
+        find(upstream, batch.sequence)
+            .or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
+    }))
 }

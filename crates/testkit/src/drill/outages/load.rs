@@ -47,8 +47,17 @@ pub(super) struct Allowed {
     pub(super) pause: Duration,
     pub(super) errors: bool,
     pub(super) rereads: bool,
-    /// Producers have no idempotence.
-    pub(super) retries: bool,
+    pub(super) log: Disorder,
+}
+
+/// What the log may have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Disorder {
+    None,
+    /// Records that have returned with their brokers.
+    Late,
+    /// Those of producers without idempotence.
+    Retries,
 }
 
 impl Load {
@@ -136,7 +145,11 @@ impl Load {
                 "| {name} {role} | {records} | {missing} | {repeated} | {reordered} | {errors} | {} |",
                 pause.as_millis()
             );
-            let may_repeat = if writes { allowed.retries } else { allowed.rereads || !JUDGED.contains(kind) };
+            let may_repeat = if writes {
+                allowed.log == Disorder::Retries || (allowed.log == Disorder::Late && repeated == 0)
+            } else {
+                allowed.rereads || !JUDGED.contains(kind)
+            };
             if missing > 0
                 || pause > allowed.pause
                 || (errors > 0 && !allowed.errors)

@@ -1,7 +1,7 @@
 //! What happens in each scene, and what it allows.
 
 use super::{
-    load::{Allowed, Load},
+    load::{Allowed, Disorder, Load},
     site::{LIMIT, Shape, Site},
 };
 use crate::{
@@ -17,7 +17,7 @@ const STALL: Duration = Duration::from_secs(3);
 /// Longer than `unavailable_after` and Kafka's own wait for a broker together.
 const WATCHED_S: u64 = 35;
 const NOTHING: Allowed =
-    Allowed { pause: Duration::from_secs(60), errors: false, rereads: false, retries: false };
+    Allowed { pause: Duration::from_secs(60), errors: false, rereads: false, log: Disorder::None };
 /// Libraries report broken connections.
 const ERRORS: Allowed = Allowed { errors: true, ..NOTHING };
 const REREADS: Allowed = Allowed { rereads: true, ..ERRORS };
@@ -63,10 +63,17 @@ fn judge_move(site: &Site, load: Load, allowed: Allowed) -> Result<(), String> {
     load.judge(site, allowed).and(site.expect_moves(1))
 }
 
+/// A new leader below the minimum keeps an old high watermark, and shows the last acknowledged records to nobody.
 fn below_minimum(site: &mut Site) -> Result<(), String> {
     let load = orders(site, 20, 3, &[])?;
     site.clusters[0].kill(&[0, 1]);
-    judge_move(site, load, REREADS)
+    site.until(|main| main["active"] == "secondary").and_then(|()| load.work(3))?;
+    let mut hidden = load.acknowledged();
+    load.log(site)?.iter().for_each(|record| _ = hidden.remove(&record.value));
+    println!("{} acknowledged records wait for their brokers", hidden.len());
+    site.clusters[0].restart(&[0, 1])?;
+    site.clusters[0].wait_in_sync(ORDERS, LIMIT).and_then(|()| site.until_ready())?;
+    load.judge(site, Allowed { log: Disorder::Late, ..REREADS })
 }
 
 fn leaderless(site: &mut Site) -> Result<(), String> {
@@ -175,7 +182,7 @@ fn silent_site(site: &mut Site) -> Result<(), String> {
         .filter(|of| of.offset >= ends[of.partition as usize] && old.contains(&of.value))
         .count();
     // Clients of the frozen instance wait for their own timeouts.
-    judge_move(site, load, Allowed { retries: true, pause: LIMIT, ..REREADS })?;
+    judge_move(site, load, Allowed { log: Disorder::Retries, pause: LIMIT, ..REREADS })?;
     if stale == 0 {
         Ok(())
     } else {

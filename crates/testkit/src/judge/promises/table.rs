@@ -165,7 +165,9 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Stall, paused: &[Lasts], ..NOTHING },
     Promise {
         event: Event::PartialOutage,
-        lost: &[Other("for partitions without a leader and transactions that cannot end, it is a failover")],
+        lost: &[Other(
+            "for partitions that have lost their leader and transactions that cannot end, it is a failover",
+        )],
         errors: &[Abort, ConsumerError, ProducerError],
         paused: &[Pause(35)],
         ..RECONNECT
