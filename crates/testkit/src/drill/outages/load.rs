@@ -155,6 +155,13 @@ impl Load {
                 || (errors > 0 && !allowed.errors)
                 || (repeated + reordered > 0 && !may_repeat)
             {
+                client.look(|events| {
+                    events
+                        .iter()
+                        .filter(|event| progress(event).is_none())
+                        .take(50)
+                        .for_each(|event| eprintln!("{event:?}"))
+                });
                 eprintln!("{}", client.log_tail(30));
                 broken.push(format!("{name} {role}"));
             }
@@ -170,6 +177,7 @@ impl Row {
             let own = record.value.rsplit_once('-').filter(|(client, _)| *client == name);
             let Some(number) = own.and_then(|(_, number)| number.parse::<u64>().ok()) else { continue };
             if !seen.insert(record.value.clone()) {
+                eprintln!("in the log again: {record:?}");
                 row.repeated += 1;
             } else if last.insert(record.partition, number) > Some(number) {
                 row.reordered += 1;
