@@ -3,6 +3,7 @@
 use super::draft::Mapping;
 use crate::convert::quoted;
 use pointsman_control::live::terms::Quota;
+use pointsman_core::limits::TRAFFIC_RULES;
 
 const USER: &str = "user";
 /// In Kafka's words and in ours.
@@ -10,16 +11,18 @@ const SELECTORS: [(&str, &str); 2] = [(USER, "principal"), ("client-id", "client
 const RATES: [(&str, &str); 2] = [("producer_byte_rate", "produce"), ("consumer_byte_rate", "fetch")];
 /// A quota from this rate on only lifts a default.
 const UNLIMITED: f64 = 1e12;
+const LONGEST_NAME: usize = 250;
 
 /// Returns the limits, and the quotas that none can express.
 pub(super) fn limits(all: &[Quota], has_logins: bool) -> (Vec<String>, Vec<String>) {
     let (mut limits, mut left) = (Vec::new(), Vec::new());
     for quota in all {
-        let can_select = quota.entity.iter().all(|(kind, name)| {
-            SELECTORS.iter().any(|(known, _)| known == kind)
-                && (has_logins || kind != USER)
-                && name.as_ref().is_none_or(|name| !name.is_empty() && !name.contains('*'))
-        });
+        let can_select = limits.len() < TRAFFIC_RULES
+            && quota.entity.iter().all(|(kind, name)| {
+                SELECTORS.iter().any(|(known, _)| known == kind)
+                    && (has_logins || kind != USER)
+                    && name.as_ref().is_none_or(|name| is_plain(name))
+            });
         let is_taken = |key: &String| can_select && RATES.iter().any(|(known, _)| known == key);
         let entity = quota
             .entity
@@ -27,10 +30,33 @@ pub(super) fn limits(all: &[Quota], has_logins: bool) -> (Vec<String>, Vec<Strin
             .map(|(kind, name)| format!("{kind} {}", name.as_deref().unwrap_or("<default>").escape_debug()));
         let entity = Vec::from_iter(entity).join(" and ");
         left.extend(quota.values.keys().filter(|key| !is_taken(key)).map(|key| format!("{key} of {entity}")));
+        let is_for_all_users = can_select
+            && has_logins
+            && !quota.entity.contains_key(USER)
+            && quota.entity.values().any(Option::is_some);
+        let is_shadowed = |key: &&String| {
+            is_for_all_users
+                && is_taken(key)
+                && all.iter().any(|of| of.entity.contains_key(USER) && !of.values.contains_key(*key))
+        };
+        left.extend(
+            quota
+                .values
+                .keys()
+                .filter(is_shadowed)
+                .map(|key| format!("{key} of {entity}, for users with a quota of their own,")),
+        );
         limits.extend(quota.values.keys().any(is_taken).then(|| limit(quota, all)));
     }
     limits.sort();
     (limits, left)
+}
+
+/// Whether a selector can mean just this name.
+fn is_plain(name: &str) -> bool {
+    (1..=LONGEST_NAME).contains(&name.len())
+        && !name.starts_with("User:")
+        && !name.contains(|c: char| c == '*' || c.is_control())
 }
 
 /// Kafka looks each rate up by itself, and Pointsman takes one limit. So that gets the rates of the quotas behind it.
@@ -76,5 +102,17 @@ mod tests {
         assert_eq!(taken[1..], ["{ principal: alice, produce: 1000B/s, fetch: 5000B/s }"]);
         assert_eq!(left, ["request_percentage of user bob", "producer_byte_rate of client-id a*"]);
         assert_eq!(limits(&all, false).1.len(), all.len());
+    }
+
+    #[test]
+    fn a_quota_that_the_limit_of_a_user_would_hide_is_named() {
+        let all = [
+            quota(USER, None, "consumer_byte_rate", 5.0),
+            quota("client-id", Some("batch"), "producer_byte_rate", 1.0),
+        ];
+        assert_eq!(
+            limits(&all, true).1,
+            ["producer_byte_rate of client-id batch, for users with a quota of their own,"]
+        );
     }
 }

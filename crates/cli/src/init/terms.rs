@@ -8,6 +8,7 @@ use pointsman_core::config::{
     acls::{fault, written},
 };
 
+const BY_HAND: &str = "add its super users and allow_everyone_if_no_acl_found to authorization yourself";
 const RIGHTS: &str = "each client may do all that Pointsman's user may";
 
 /// Returns a line for each thing that the user has to know. `acls_name`: for a new file.
@@ -19,7 +20,12 @@ pub(super) async fn take_over(
     let [primary, secondary] =
         [0, 1].map(|at| Box::pin(terms::ask(&config.clusters[at], &draft.clusters[at].servers[0])));
     let (primary, secondary) = tokio::join!(primary, secondary);
-    let primary = primary.map_err(|why| format!("the primary cannot be asked for its ACLs: {why}"))?;
+    let needs_acls = draft.args.users_file.is_some() && draft.args.acls_file.is_none();
+    let primary =
+        match primary.map_err(|why| format!("the primary cannot be asked for its ACLs and quotas: {why}")) {
+            Err(why) if !needs_acls => return Ok(format!("warning: {why}\n")),
+            primary => primary?,
+        };
     let has_logins = draft.args.users_file.is_some()
         || draft.clusters[0].sasl.is_some()
         || draft.clusters[0].tls.is_some();
@@ -31,12 +37,16 @@ pub(super) async fn take_over(
             lines.extend(left.iter().map(|quota| format!("warning: the quota {quota} is not taken over")));
             draft.limits = limits;
         }
-        Err(why) if has_logins => lines.push(format!("warning: the primary's quotas cannot be read ({why}), and are not taken over; that needs DescribeConfigs on the cluster")),
+        Err(why) if has_logins => lines.push(format!(
+            "warning: the primary's quotas cannot be read ({why}), and are not taken over; \
+             that needs DescribeConfigs on the cluster"
+        )),
         Err(_) => {}
     }
     if let Ok(secondary) = secondary {
         let [near, far] = [primary, secondary].map(|of| of.round_trip.as_secs_f64() * 1e3);
-        lines.push(format!("a round trip takes {near:.1} ms to the primary and {far:.1} ms to the secondary; with --synchronous a failover loses nothing, and each write with acks=all takes at least {far:.1} ms longer"));
+        lines.push(format!("a round trip takes {near:.1} ms to the primary and {far:.1} ms to the secondary; with --synchronous \
+             a failover loses nothing, and each write with acks=all takes at least {far:.1} ms longer"));
     }
     Ok(lines.iter().flat_map(|line| [line, "\n"]).collect())
 }
@@ -47,12 +57,21 @@ fn acls(draft: &mut Draft<'_>, primary: &Terms, name: String, has_logins: bool) 
         _ if draft.args.acls_file.is_some() => None,
         Ok(None) => has_users.then(|| "the primary has no authorizer, so each user may do everything".into()),
         Ok(Some(all)) if has_users => {
-            let usable = Vec::from_iter(all.iter().filter(|entry| fault(entry).is_none()));
-            let line = format!("{name} has {} of the primary's {} ACLs; add its super users and allow_everyone_if_no_acl_found to authorization yourself", usable.len(), all.len());
+            let (usable, left): (Vec<_>, Vec<_>) = all.iter().partition(|entry| fault(entry).is_none());
+            let mut lines = vec![format!("{name} has {} of the primary's ACLs; {BY_HAND}", usable.len())];
+            lines
+                .extend(left.iter().map(|of| format!("warning: left out {}", written([*of], "").trim_end())));
             draft.acls = Some(File::public(name, written(usable, "")));
-            Some(line)
+            Some(lines.join("\n"))
         }
-        Ok(Some(_)) => Some(format!("warning: the primary has ACLs, but {RIGHTS}; with --users-file they are taken over")),
-        Err(why) => has_logins.then(|| format!("warning: the primary's ACLs cannot be read ({why}), so {RIGHTS}; give it Describe on the cluster, or use --acls-file")),
+        Ok(Some(_)) => Some(format!(
+            "warning: the primary has ACLs, but {RIGHTS}; with --users-file they are taken over"
+        )),
+        Err(why) => has_logins.then(|| {
+            format!(
+                "warning: the primary's ACLs cannot be read ({why}), so {RIGHTS}; \
+             give it Describe on the cluster, or use --acls-file"
+            )
+        }),
     }
 }

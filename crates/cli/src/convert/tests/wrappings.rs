@@ -4,7 +4,8 @@ use super::*;
 use pointsman_testkit::process::run_dir;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-const FILES: [(&str, &str); 5] = [
+const FILES: [(&str, &str); 6] = [
+    ("beside.yaml", "config: { main: { bootstrap.servers: 'right:9092' } }\n"),
     (".env", "SERVERS=right:9092\n"),
     ("gateway.env", "# the cluster\r\nKAFKA_BOOTSTRAP_SERVERS=right:9092\r\n"),
     ("conf/clusters.yaml", "config:\n  main:\n    bootstrap.servers: right:9092\n"),
@@ -75,7 +76,7 @@ fn gateways() -> Vec<String> {
         "[Unit]\nDescription=The gateway\n[Service]\nExecStart=/bin/gateway\nEnvironment=\"KAFKA_BOOTSTRAP_SERVERS=right:9092\" A=b\n".into(),
         "[Service]\nEnvironmentFile=-gateway.env\nExecStart=/bin/gateway\n".into(),
         "FROM conduktor/conduktor-gateway\nENV KAFKA_BOOTSTRAP_SERVERS right:9092\n".into(),
-        "GATEWAY_BACKEND_KAFKA_SELECTOR=file: { path: conf/clusters.yaml }\n".into(),
+        "GATEWAY_BACKEND_KAFKA_SELECTOR=file: { path: beside.yaml }\n".into(),
         "bootstrap.servers=right:9092\n".into(),
     ]
 }
