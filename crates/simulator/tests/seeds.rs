@@ -179,6 +179,8 @@ fn transactions_outlive_their_cluster_with_a_journal() {
     for day in [6_900_029, 6_001_057, 6_001_176, 6_001_397] {
         simulate(&format!("--seed {day}"));
     }
+    // The copy of an output is slow.
+    simulate("--seed 6000145");
     // On the second chain of a mesh.
     simulate("--seed 4900001");
 }

@@ -61,7 +61,10 @@ function* find(status) {
     else if (healthy < brokers.length) yield ["warn", `${name}: ${health}`];
     for (const some of unavailable) {
       const cause = some.cause.replaceAll("_", " ");
-      yield [some.in_use ? "bad" : "warn", `${name} has unavailable ${some.kind}s: ${some.count} ${cause}, ${some.in_use} in use`];
+      yield [
+        some.in_use ? "bad" : "warn",
+        `${name} has unavailable ${some.kind}s: ${some.count} ${cause}, ${some.in_use} in use`,
+      ];
     }
   }
   for (const { file, note, expires_at_ms } of status.certificates) {

@@ -10,10 +10,11 @@ use super::{
 };
 use crate::kafka::{CallError, Log};
 use pointsman_core::{
+    fleet::facts::Fact,
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
         OPEN, Rule, Span,
-        copy::{DeletedKeys, Fetched, FetchedBatch, ForeignRecords, LateRecords, Owed},
+        copy::{DeletedKeys, FetchedBatch, ForeignRecords, LateRecords, Owed},
         standby::Delivered,
         synchronous::RecentBatches,
     },
@@ -40,6 +41,8 @@ struct Delivery {
     /// The offset at which that cluster's log begins.
     start: i64,
     order: Order,
+    /// The producers of a waiting topic resend these batches only after the delivery.
+    batches: Vec<Fact>,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -86,13 +89,20 @@ impl Deliverer {
                     .with_producers(move |id| ids.real(id)),
             ),
         };
+        let (term, taken) =
+            (self.waiting_term(log, &place).filter(|_| tail.is_none()), RecentBatches::default());
         while let Some(offset) = records.wanted() {
             let holder =
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
             let fetched = holder.read_on(log, offset, true).await?;
             fetched.batches()?.iter().try_for_each(|batch| records.add(batch))?;
-            if tail.is_none() {
-                self.note_waiting(log, &place, &fetched);
+            if let Some(term) = term {
+                taken.note(
+                    (term, log),
+                    &Span { end: place.offset(records.end()), ..place },
+                    &fetched,
+                    self.link.now(),
+                );
             }
             if records.wanted() == Some(offset) {
                 return Err(self.link.target.transient("a transaction is still open"));
@@ -110,7 +120,8 @@ impl Deliverer {
                 && Rule::Kept.holds()
         });
         let compared = records.compared_from(spans.open().first).min(kept.map_or(OPEN, |kept| kept.first));
-        let mut delivery = Delivery { log: log.clone(), compared, records, start, order };
+        let batches = term.map(|term| taken.seal(term)).unwrap_or_default();
+        let mut delivery = Delivery { log: log.clone(), compared, records, start, order, batches };
         self.compare(&mut delivery).await?;
         if let Some(history) = order.history.filter(|_| delivery.records.count() > 0) {
             self.drop_deleted(&mut delivery, history, end).await?;
@@ -118,19 +129,11 @@ impl Deliverer {
         Ok(delivery)
     }
 
-    /// The producers of a waiting topic resend only after the delivery. With a third cluster the term of their ids is not certain.
-    fn note_waiting(&self, log: &Log, place: &Span, fetched: &Fetched) {
-        let (around, view, own) = (&self.link.around, self.link.view(), RecentBatches::default());
-        let former = around.producers.as_ref().and_then(|producers| producers.term.checked_sub(1));
-        let is_meant =
-            view.topics.is_waiting(&log.0) && view.sides.len() == 2 && place.cluster == self.link.target.id;
-        let Some(term) = former.filter(|_| is_meant).map(RecentBatches::late) else { return };
-        for table in [&own, &around.recent] {
-            table.note((term, log), place, fetched, self.link.now());
-        }
-        if let Some(facts) = &around.facts {
-            own.seal(term).into_iter().for_each(|fact| facts.note(fact));
-        }
+    /// What stands for the term of a waiting topic's late batches. With a third cluster that is not certain.
+    fn waiting_term(&self, log: &Log, place: &Span) -> Option<u32> {
+        let (former, view) = (self.link.around.producers.as_ref()?.term.checked_sub(1)?, self.link.view());
+        (view.topics.is_waiting(&log.0) && view.sides.len() == 2 && place.cluster == self.link.target.id)
+            .then(|| RecentBatches::late(former))
     }
 
     /// Reads both logs in full: the standby's from the offset `history` on, and the active cluster's up to `end`.
@@ -237,7 +240,7 @@ impl Deliverer {
 
     async fn write(
         &mut self,
-        Delivery { log, records, order, .. }: &Delivery,
+        Delivery { log, records, order, batches, .. }: &Delivery,
         hold: Option<&Hold>,
     ) -> Result<(), Fault> {
         let link = &self.link;
@@ -269,6 +272,12 @@ impl Deliverer {
                 partition = log.1,
                 "{count} late records were delivered"
             );
+        }
+        for fact in batches {
+            if let Fact::Copied(source, batches) = fact {
+                link.around.recent.learn(source, batches);
+            }
+            link.around.facts.iter().for_each(|facts| facts.note(fact.clone()));
         }
         report_discarded(link, log, &records.discarded());
         let (end, has_unmatched_keys) = (records.end(), records.has_unmatched_keys());

@@ -107,9 +107,10 @@ impl History {
                 _ => {}
             }
         }
-        // All commits are for the topic that can lose its protection.
-        let noticed =
-            told.faults.iter().filter(|fault| !(told.has_waited && fault.contains("has gone back")));
+        // Plain commits are for the topic that has lost its protection.
+        let noticed = told.faults.iter().filter(|fault| {
+            !(told.has_waited && fault.starts_with("Consumer") && fault.contains("has gone back"))
+        });
         faults.into_iter().chain(noticed.cloned()).collect()
     }
 }

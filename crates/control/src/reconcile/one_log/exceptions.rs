@@ -93,6 +93,10 @@ impl Chain {
         let mut others = members.awaited().filter(|other| *other != standby);
         let is_protected_elsewhere = others.any(|other| new.iter().any(|topic| logs.is_copied(other, topic)));
         let stopped = BTreeSet::from_iter(copier.stopped_topics());
+        // Late records return without the group offsets of their transactions. Only a fault that lasts is worth that risk.
+        if copier.has_transactions() && new.iter().any(|topic| !stopped.contains(*topic)) {
+            return Some(false);
+        }
         let possible = copies
             .iter()
             .map(|copy| &copy.topic)
