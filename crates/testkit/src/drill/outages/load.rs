@@ -160,7 +160,7 @@ impl Load {
                         .iter()
                         .filter(|event| progress(event).is_none())
                         .take(50)
-                        .for_each(|event| eprintln!("{event:?}"))
+                        .for_each(|event| eprintln!("{event:?}"));
                 });
                 eprintln!("{}", client.log_tail(30));
                 broken.push(format!("{name} {role}"));
