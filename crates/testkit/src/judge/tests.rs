@@ -403,8 +403,8 @@ fn a_record_may_be_written_twice_only_if_its_row_says_so_and_it_was_in_flight() 
         twice().event(Event::Connections, 10, 10).writer(|w| w.is_idempotent = false).found(),
         [Repeated]
     );
-    let plain = |at| failover(at).writer(|w| w.is_idempotent = false).found();
-    assert_eq!([8, 10, 11].map(plain), [[Duplicate], [Repeated], [Duplicate]]);
+    let with_crash = |at| failover(at).event(Event::Instance, 10, 10).found();
+    assert_eq!([8, 10, 11].map(with_crash), [[Duplicate], [Repeated], [Duplicate]]);
     assert_eq!(failover(10).found(), [Duplicate]);
     assert_eq!(failover(10).mode(Mode::Synchronous).found(), [Duplicate]);
     assert_eq!(failover(10).mode(Mode::Synchronous).event(Event::Instance, 10, 10).found(), [Repeated]);
