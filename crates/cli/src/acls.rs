@@ -6,7 +6,7 @@ use crate::{
 };
 use pointsman_control::{access::acls, text_file};
 use pointsman_core::{
-    access::acl::{Acls, Entry, Filter, Patterns, Resource, read_listing, typed_principal},
+    access::acl::{Acls, Entry, Filter, Operation, Patterns, Resource, read_listing, typed_principal},
     config::acls::{fault, written},
     limits::{ACLS, MAX_ACLS_FILE},
     support::text,
@@ -33,7 +33,10 @@ pub(crate) fn run(AclsArgs { action, file, about }: &AclsArgs) -> Result<ExitCod
         // No moment allows more than the end.
         let mut found = matching(&entries, about);
         found.sort_by_key(|entry| entry.permission);
-        let commands = found.into_iter().map(command).collect::<Result<String, _>>()?;
+        let commands = found
+            .into_iter()
+            .map(|entry| command(entry, [entry.operation]))
+            .collect::<Result<String, _>>()?;
         return crate::say(&format!("#!/bin/sh\nset -e\n{commands}"));
     }
     let (words, is_good) = check(file, entries, about);
@@ -102,16 +105,19 @@ fn matching<'a>(entries: &'a BTreeSet<Entry>, about: &About) -> Vec<&'a Entry> {
     entries.iter().filter(|entry| filter.matches(entry)).collect()
 }
 
-/// The line that adds an ACL to a cluster.
-fn command(
-    Entry { resource, pattern, name, principal, host, operation, permission }: &Entry,
+/// The line that adds an ACL to a cluster, with these operations in place of its own.
+pub(crate) fn command(
+    Entry { resource, pattern, name, principal, host, permission, .. }: &Entry,
+    operations: impl IntoIterator<Item = Operation>,
 ) -> Result<String, String> {
     let target = match resource {
         Resource::Cluster => "--cluster".into(),
         Resource::User => format!("--user-principal={name}"),
         _ => format!("--{}={name}", resource.word().to_lowercase().replace('_', "-")),
     };
-    let (permission, operation) = (permission.word().to_lowercase(), operation.word().replace('_', ""));
+    let permission = permission.word().to_lowercase();
+    let operations = Vec::from_iter(operations.into_iter().map(Operation::word));
+    let operation = operations.join(" --operation ").replace('_', "");
     let words =
         [format!("--{permission}-principal={principal}"), format!("--{permission}-host={host}"), target];
     let words = shlex::try_join(words.iter().map(String::as_str))

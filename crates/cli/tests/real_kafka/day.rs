@@ -16,6 +16,14 @@ fn a_short_day_in_the_recommended_set_up_gives_no_wrong_result() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka, etcd and HAProxy"]
+fn the_printed_rights_are_enough_for_a_day() {
+    let args = "--setup rights+copy+peers --clients java --length 25 --patience 180 \
+                --events switch,reset,lose,return,grow,delete,create,switch";
+    drill_or_skip("a day with the printed rights", || tools::etcd().and(tools::haproxy()), play, args);
+}
+
+#[test]
 #[ignore = "needs Apache Kafka"]
 fn a_short_day_in_a_mesh_gives_no_wrong_result() {
     let args = "--setup mesh --clients java --length 25 --patience 180 \

@@ -4,6 +4,7 @@ pub mod acls;
 pub(crate) mod admin_users;
 pub(crate) mod audit;
 pub(crate) mod certificates;
+pub(crate) mod clusters;
 pub(crate) mod realm;
 pub(crate) mod security_files;
 mod shared;

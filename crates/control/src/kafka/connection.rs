@@ -24,7 +24,7 @@ use tokio::{
     time::Instant,
 };
 
-pub(super) const CLIENT: &str = "pointsman";
+pub(crate) const CLIENT: &str = "pointsman";
 
 /// A connection to a broker.
 #[derive(Debug)]

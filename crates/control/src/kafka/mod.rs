@@ -6,7 +6,7 @@ mod error;
 mod own_client;
 
 pub(crate) use admin::Admin;
-pub(crate) use connection::Connection;
+pub(crate) use connection::{CLIENT, Connection};
 pub use error::CallError;
 pub(crate) use own_client::OwnClient;
 

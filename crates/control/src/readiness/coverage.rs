@@ -12,7 +12,10 @@ use pointsman_core::{
 };
 
 /// It holds for every set-up and has no remedy, so it is no warning.
-pub(super) const NEVER_COPIED: &str = "Not copied: the brokers' own topics, ACLs, users and quotas, and topics or groups that Pointsman's user cannot see.";
+pub(super) fn never_copied(copies_access: bool) -> String {
+    let own = if copies_access { "topics and users" } else { "topics, ACLs, users and quotas" };
+    format!("Not copied: the brokers' own {own}, and topics or groups that Pointsman's user cannot see.")
+}
 
 /// Kafka creates it for the first share group.
 const SHARE_STATE: &str = "__share_group_state";

@@ -3,6 +3,7 @@
 //! A *round* asks the clusters of one chain, with the requests of `check --live`. The *verdict* joins the last round with the present status.
 //! It is only a report: no failover depends on it.
 
+mod access;
 mod canary;
 mod clients;
 mod compare;

@@ -1,7 +1,7 @@
 //! One round for one chain: it asks the active cluster, then the standbys, and compares them.
 
 use super::{
-    canary, clients,
+    access, canary, clients,
     compare::{Pair, Side},
     coordinators, coverage, external,
     inspect::{Inspection, Seen},
@@ -28,7 +28,7 @@ pub(crate) async fn run(scope: Scope) -> Vec<Finding> {
         return Vec::from_iter(coverage::returned(&scope));
     }
     let (scope, mut asked) = (Arc::new(scope), JoinSet::new());
-    let active = Box::pin(inspect(&scope, &scope.active, None)).await;
+    let mut active = Box::pin(inspect(&scope, &scope.active, None)).await;
     let names = scope.active.memory.lock().await.rights.each_ref().map(|sweep| {
         Vec::from_iter(sweep.answers().filter(|(_, is_allowed)| **is_allowed).map(|(name, _)| name.clone()))
     });
@@ -37,6 +37,10 @@ pub(crate) async fn run(scope: Scope) -> Vec<Finding> {
         asked.spawn(async move { (at, Box::pin(inspect(&scope, &scope.standbys[at], Some(names))).await) });
     }
     let standbys = asked.join_all().await;
+    let answered = Vec::from_iter(standbys.iter().filter(|(_, (seen, _))| seen.is_some()).map(|(at, _)| *at));
+    if let (Some(seen), found) = &mut active {
+        found.extend(Box::pin(access::check(&scope, &seen.api_versions, answered)).await);
+    }
     let compared = spawn_blocking(move || compare(&scope, active, standbys)).await;
     compared.unwrap_or_else(|error| vec![FAILED.found(None, &format!("the comparison has failed: {error}"))])
 }

@@ -1,13 +1,13 @@
 //! What a round gets from the reconcile loop, and what it keeps for the next one.
 
 use super::sweep::Sweep;
-use crate::{handle::preview::Difference, live::settings::TopicSettings};
+use crate::{access::clusters::LocalPrincipals, handle::preview::Difference, live::settings::TopicSettings};
 use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets, topology::Topology},
     config::{Address, ClusterConfig, CopyConfig, Positions, ReadinessConfig, Replication},
     log::{ClusterId, Logs, Topics},
-    observe::{metrics::VirtualClusterMetrics, status::Uncopied},
+    observe::{metrics::VirtualClusterMetrics, readiness::Finding, status::Uncopied},
 };
 use pointsman_socket::Dialer;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ pub(crate) struct Scope {
     pub(crate) is_passthrough: bool,
     pub(crate) forwards_logins: bool,
     pub(crate) replication: Replication,
+    pub(crate) local_principals: LocalPrincipals,
     pub(crate) positions: Positions,
     pub(crate) copy: Arc<CopyConfig>,
     /// With one log: what is stored of its topics.
@@ -44,6 +45,8 @@ pub(crate) struct Member {
     /// Only with one log.
     pub(crate) id: Option<ClusterId>,
     pub(crate) config: ClusterConfig,
+    /// Whether no other chain has it.
+    pub(crate) is_exclusive: bool,
     pub(crate) shared: Arc<Cluster>,
     /// Its healthy brokers, as they are probed.
     pub(crate) servers: Vec<Address>,
@@ -62,6 +65,8 @@ pub(crate) struct Memory {
     pub(super) rights: [Sweep<bool>; 2],
     /// Why the login of each principal in `credentials` fails.
     pub(super) logins: Sweep<Option<String>>,
+    /// The last comparison of its ACLs, quotas and users with those of the standbys.
+    pub(super) access: Option<(Now, Vec<Finding>)>,
     /// At most two former end offsets, the older first.
     pub(super) ends: Vec<(Now, LogOffsets)>,
 }

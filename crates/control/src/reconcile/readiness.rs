@@ -1,6 +1,7 @@
 //! Starts the rounds that check whether a failover would work, and gives their results to the status.
 
 use super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler, status, survey::differences};
+use crate::access::clusters::LocalPrincipals;
 use crate::readiness::{
     round,
     schedule::{Checks, Rounds, Watched},
@@ -22,6 +23,9 @@ impl Reconciler {
         let config = self.config.readiness;
         if !config.enabled || now < self.checks.due {
             return;
+        }
+        if let Some(start) = self.search.take_if(|_| self.chains.iter().any(Chain::wants_copies)) {
+            let _ = start.send(());
         }
         let mut checks = Checks { due: now + PAUSE, ..std::mem::take(&mut self.checks) };
         for chain in self.chains.iter().filter(|chain| chain.clusters.len() > 1) {
@@ -56,6 +60,7 @@ impl Reconciler {
             ChainEvidence {
                 id: chain.id.clone(),
                 replication: chain.replication,
+                copies_access: chain.copy.access,
                 is_automatic: chain.rules.automatic,
                 counts_only_quorum: chain.wants_copies() && chain.rules.unavailable_after.is_none(),
                 patience: active
@@ -102,6 +107,7 @@ impl Reconciler {
         let (served, replication) = (Arc::new(self.served_by(chain)), chain.replication);
         let (routed, ends, groups) =
             (served.clone(), active.shared.ends.clone(), chain.handover.groups.clone());
+        let clusters = self.config.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.name));
         Some(Scope {
             now,
             config: self.config.readiness,
@@ -110,6 +116,9 @@ impl Reconciler {
             is_passthrough: chain.passthrough.is_some(),
             forwards_logins: of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward),
             replication: chain.replication,
+            local_principals: LocalPrincipals::configured(&Vec::from_iter(
+                clusters.map(|cluster| &cluster.access),
+            )),
             positions: chain.positions,
             copy: chain.copy.clone(),
             topics: chain.one_log.as_ref().map(|logs| logs.topics.clone()).unwrap_or_default(),
@@ -129,9 +138,11 @@ impl Reconciler {
     ) -> Member {
         let healthy = cluster.health.brokers().filter(|broker| broker.state == BrokerState::Healthy);
         let look_up = cluster.refresher.lookups();
+        let at = self.chains.iter().position(|known| known.id == chain.id);
         Member {
             id: chain.one_log.as_ref().and_then(|logs| logs.id(&cluster.config.name)),
             config: cluster.config.clone(),
+            is_exclusive: at.is_some_and(|at| self.has_alone(at, &cluster.config.name)),
             shared: cluster.shared.clone(),
             servers: healthy.map(|broker| broker.address).collect(),
             dialer: self.around.dialer.of(&cluster.config.name),

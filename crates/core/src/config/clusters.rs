@@ -20,6 +20,8 @@ const CLUSTER: Keys = Keys {
         "tls",
         "sasl",
         "credentials",
+        "principal",
+        "local_principals",
         "spare_connections",
         "produce",
     ],

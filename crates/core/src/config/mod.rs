@@ -6,6 +6,7 @@
 pub mod acls;
 mod address;
 mod clusters;
+mod copied_access;
 mod env;
 mod error;
 mod fleet;

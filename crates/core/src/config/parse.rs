@@ -94,6 +94,7 @@ fn read_root(root: &Table<'_>, own: &Path, problems: &mut Problems) -> Config {
     let virtual_clusters = read_virtual_clusters(root, &clusters, base_dir, &mut listeners, problems);
     check_prefixes(root, &virtual_clusters, problems);
     let clusters = with_renamed(clusters, &virtual_clusters);
+    super::copied_access::check_principals(root, &clusters, &virtual_clusters, problems);
     let state = read_state(root, own, &virtual_clusters, &mut listeners, problems);
     check_overlaps(&listeners, problems);
     let mut config = Config { admin, metrics, state, log, limits, readiness, clusters, virtual_clusters };

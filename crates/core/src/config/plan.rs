@@ -253,7 +253,7 @@ fn plan_cluster(old: &ClusterConfig, new: &ClusterConfig, plan: &mut Plan) {
         // Not what changed: there may be secrets in it.
         plan.push(
             Effect::Access(name.clone(), new.access.clone()),
-            format!("cluster {name}: another tls, sasl, credentials or spare_connections"),
+            format!("cluster {name}: another tls, sasl, credentials, principals or spare_connections"),
         );
     }
     plan_health_listeners(old, &new.health_listeners, plan);

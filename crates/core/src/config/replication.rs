@@ -24,6 +24,8 @@ pub struct CopyConfig {
     pub exclude: Vec<TopicPattern>,
     /// `journal: false`.
     pub lacks_journal: bool,
+    /// Whether standbys get the active cluster's own ACLs and quotas.
+    pub access: bool,
     /// Where answers wait for the copy.
     pub synchronous: SynchronousConfig,
 }
@@ -62,6 +64,9 @@ impl fmt::Display for CopyConfig {
         let rate = self.rate.map_or("unlimited".into(), |rate| format!("{}/s", bytes_text(rate.get())));
         let exclude: Vec<String> = self.exclude.iter().map(ToString::to_string).collect();
         write!(f, "rate {rate}, exclude [{}]", exclude.join(", "))?;
+        if self.access {
+            f.write_str(", access true")?;
+        }
         if self.lacks_journal {
             f.write_str(", journal false")?;
         }
@@ -132,6 +137,7 @@ pub(super) fn read_copy(
     }
     Some(CopyConfig {
         synchronous,
+        access: table.get("access").and_then(|field| field.boolean(problems)) == Some(true),
         lacks_journal: table.get("journal").and_then(|field| field.boolean(problems)) == Some(false),
         rate: table.get("rate").and_then(|field| byte_rate(field, problems)).and_then(NonZero::new),
         exclude: table.get("exclude").map(|field| read_exclude(field, problems)).unwrap_or_default(),
@@ -173,6 +179,6 @@ fn read_exclude(field: &Field<'_>, problems: &mut Problems) -> Vec<TopicPattern>
     read_patterns(field, "a topic, a pattern, or a list of them", remedy, "names of topics", problems)
 }
 
-const COPY: Keys = Keys { known: &["rate", "exclude", "journal", "synchronous"], later: &[] };
+const COPY: Keys = Keys { known: &["rate", "exclude", "journal", "access", "synchronous"], later: &[] };
 const SYNCHRONOUS: Keys =
     Keys { known: &["topics", "timeout", "without_standby", "unclean_failover"], later: &[] };

@@ -6,6 +6,10 @@ use std::time::Duration;
 pub const READINESS_CLUSTER: Duration = Duration::from_secs(8);
 /// The time for a connection with its login.
 pub const READINESS_CONNECT: Duration = Duration::from_secs(4);
+/// Time to read ACLs, quotas and users, from all clusters at once. With twice [`READINESS_CLUSTER`] it is below [`READINESS_GRACE`].
+pub const READINESS_ACCESS: Duration = Duration::from_secs(3);
+/// Time between two such reads where no client depends on them. The answers can be large, and brokers log each refusal.
+pub const READINESS_UNUSED_ACCESS: Duration = Duration::from_secs(60);
 /// After this time a round sends no more requests for settings, for groups, or for transactional ids. Three of them leave 3.5 s of
 /// [`READINESS_CLUSTER`].
 pub const READINESS_SWEEP: Duration = Duration::from_millis(1_500);

@@ -5,7 +5,7 @@ use crate::replication::{Around, Copier, Request, Share, Side, View};
 use crate::{clock::Clock, reconcile::chain::Chain};
 use pointsman_core::{
     cluster::{health::Standing, topology::is_cluster_local},
-    config::Replication,
+    config::{ClusterAccess, Replication},
     fleet::{InUse, Permission, Report},
     log::{ClusterId, Logs, Rule},
 };
@@ -342,6 +342,7 @@ impl Reconciler {
                 !is_cluster_local(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
             }),
             copy: chain.copy.clone(),
+            access: self.copied_access(chain),
             rate: chain.copy.rate,
             synchronous: published.synchronous.clone(),
             has_manifests: published.synchronous.is_none() && self.agree_on_journal(chain),
@@ -350,6 +351,16 @@ impl Reconciler {
             serving: serving.filter_map(|name| logs.id(name)).collect(),
             published: published.clone(),
         })
+    }
+
+    fn copied_access(&self, chain: &Chain) -> Arc<[(ClusterId, ClusterAccess)]> {
+        let all = self
+            .config
+            .clusters
+            .iter()
+            .filter(|cluster| chain.copy.access && chain.clusters.contains(&cluster.name));
+        all.filter_map(|cluster| Some((chain.one_log.as_ref()?.id(&cluster.name)?, cluster.access.clone())))
+            .collect()
     }
 
     /// Whether no other chain has a cluster of this one. Several names can lead to one cluster.

@@ -15,7 +15,7 @@ const EVERYTHING: Bits = Bits::MAX;
 
 impl Entry {
     /// Whether it allows or denies this operation, be it with others.
-    pub(super) fn says_of(&self, operation: Operation) -> bool {
+    pub fn says_of(&self, operation: Operation) -> bool {
         let mut says = Says::default();
         says.add(self);
         (says.allowed | says.denied) & named(operation) != 0

@@ -6,7 +6,12 @@ use super::{
     source::SecretSource,
 };
 use crate::{
-    config::{error::Problems, read::Table},
+    access::acl::{ANONYMOUS, USER},
+    config::{
+        acls::is_principal,
+        error::Problems,
+        read::{Field, Table},
+    },
     routes::Renaming,
 };
 use std::{collections::BTreeMap, path::Path, sync::Arc};
@@ -22,6 +27,10 @@ pub struct ClusterAccess {
     pub sasl: Option<ClusterSasl>,
     /// Credentials for the requests of these principals, instead of `sasl`. By name, without `User:`.
     pub credentials: BTreeMap<Arc<str>, ClusterSasl>,
+    /// What the brokers call Pointsman, with its type; see [`Self::own_principal`].
+    pub principal: Option<String>,
+    /// Principals whose ACLs, quotas and users are neither compared with other clusters nor copied.
+    pub local_principals: Vec<String>,
     /// Idle connections that are kept while the cluster is a standby; `None`: [`SPARE_CONNECTIONS`](crate::limits::SPARE_CONNECTIONS).
     pub spare_connections: Option<u32>,
     /// How names change on each connection, from `as` of a route.
@@ -29,6 +38,15 @@ pub struct ClusterAccess {
 }
 
 impl ClusterAccess {
+    /// Pointsman's principal on this cluster; `None`: rules of the brokers derive it from a certificate or a token.
+    pub fn own_principal(&self) -> Option<String> {
+        self.principal.clone().or_else(|| match &self.sasl {
+            Some(sasl) => sasl.principal(),
+            None if self.tls.as_ref().is_some_and(|tls| tls.identity.is_some()) => None,
+            None => Some(format!("{USER}{ANONYMOUS}")),
+        })
+    }
+
     /// All secrets, with their keys below the cluster.
     pub fn secrets(&self) -> Vec<(String, &SecretSource)> {
         let own = self.sasl.iter().map(|sasl| ("sasl".to_owned(), sasl));
@@ -47,5 +65,20 @@ pub(crate) fn read_access(table: &Table<'_>, base_dir: &Path, problems: &mut Pro
     let credentials = read_credentials(table, sasl.as_ref(), base_dir, problems);
     let spare_connections =
         table.get("spare_connections").and_then(|field| field.integer(0..=4096, problems));
-    ClusterAccess { tls, sasl, credentials, spare_connections, renaming: None }
+    let principal = table.get("principal").and_then(|field| read_principal(field, problems));
+    let listed = table
+        .get("local_principals")
+        .map(|field| field.list("a list of principals", "write e.g. [User:monitor]", problems));
+    let local_principals =
+        listed.iter().flatten().filter_map(|field| read_principal(field, problems)).collect();
+    ClusterAccess { tls, sasl, credentials, principal, local_principals, spare_connections, renaming: None }
+}
+
+fn read_principal(field: &Field<'_>, problems: &mut Problems) -> Option<String> {
+    let (expected, remedy) = ("a single principal with its type", "write e.g. \"User:CN=pointsman\"");
+    let text = field.text(expected, remedy, problems)?;
+    if !is_principal(text) || text.ends_with(":*") {
+        field.expected(expected, remedy, problems);
+    }
+    Some(text.to_owned())
 }

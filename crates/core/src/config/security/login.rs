@@ -32,6 +32,14 @@ pub struct ClusterSasl {
 }
 
 impl ClusterSasl {
+    /// The principal that Kafka makes of its user name; `None`: it has a token.
+    pub fn principal(&self) -> Option<String> {
+        match &self.login {
+            Login::Password { username, .. } => Some(format!("User:{username}")),
+            Login::Token { .. } => None,
+        }
+    }
+
     /// Its secret, with the key that names it; `None`: it is in the environment of the process.
     pub fn secret(&self) -> Option<(&'static str, &SecretSource)> {
         match &self.login {

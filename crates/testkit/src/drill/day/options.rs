@@ -16,6 +16,7 @@ cargo xtask drill day [options]
   --setup A,B           a day for each, default plain. Join features with +, as in secure+mesh
                           plain    one log over two clusters
                           secure   plain with TLS, logins and ACLs
+                          rights   secure, and the brokers allow only what pointsman rights prints
                           mesh     plain with a second chain, and migrations
                           fleet    plain with three instances on etcd, behind a load balancer
                           peers    fleet with peer_listen, behind HAProxy, on an etcd of three members

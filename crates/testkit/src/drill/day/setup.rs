@@ -9,6 +9,8 @@ pub(in crate::drill) struct Setup {
     /// One cluster without Pointsman. It excludes the other features.
     pub(in crate::drill) is_control: bool,
     pub(in crate::drill) is_secure: bool,
+    /// The brokers allow Pointsman's user only what `pointsman rights` prints.
+    pub(in crate::drill) has_authorizer: bool,
     pub(in crate::drill) is_mesh: bool,
     pub(in crate::drill) is_fleet: bool,
     /// The fleet has `peer_listen`, HAProxy and an etcd of three members.
@@ -37,13 +39,14 @@ impl FromStr for Setup {
                 "control" if feature == name => setup.is_control = true,
                 "plain" => {}
                 "secure" => setup.is_secure = true,
+                "rights" => (setup.is_secure, setup.has_authorizer) = (true, true),
                 "mesh" => setup.is_mesh = true,
                 "fleet" => setup.is_fleet = true,
                 "peers" => (setup.is_fleet, setup.has_peers) = (true, true),
                 "copy" => setup.is_replicated = true,
                 _ => {
                     return Err(
-                        "expected control, or any of plain, secure, mesh, fleet, peers and copy joined with +",
+                        "expected control, or any of plain, secure, rights, mesh, fleet, peers and copy joined with +",
                     );
                 }
             }

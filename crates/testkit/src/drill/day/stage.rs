@@ -15,7 +15,7 @@ use crate::drill::copies::Copies;
 use crate::etcd::Etcd;
 use crate::fleet::{self, Balancer, Instance};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, free_ports};
-use crate::security::{Credentials, Files, Mechanism, Method};
+use crate::security::{AUTHORIZER, Credentials, Files, Mechanism, Method, grant_rights};
 use crate::{build, cache, process, tools};
 
 /// The topic that is grown, deleted and created. In a mesh it is on the second chain.
@@ -76,6 +76,7 @@ impl<'a> Stage<'a> {
             let properties = properties
                 .into_iter()
                 .chain([FREQUENT_CLEANING])
+                .chain(AUTHORIZER.into_iter().filter(|_| setup.has_authorizer))
                 .chain(options.has_world().then_some(FREQUENT_RETENTION));
             let mut spec = ClusterSpec {
                 properties: properties.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
@@ -120,6 +121,14 @@ impl<'a> Stage<'a> {
         }
         // The second one is for peers.
         let port = free_ports(2)?[0];
+        if self.setup.has_authorizer {
+            let config = self.journal.dir.join("rights.yaml");
+            cache::write(&config, &self.config(hosts[0], port))?;
+            self.chains
+                .iter()
+                .flatten()
+                .try_for_each(|cluster| grant_rights(&self.binary, &config, cluster))?;
+        }
         for host in hosts {
             let (admin, config) = (SocketAddr::from((host, port)), self.config(host, port));
             self.instances.push(Instance::start(&self.binary, &self.journal.dir, admin, &config)?);
@@ -215,13 +224,26 @@ impl<'a> Stage<'a> {
         if self.setup.is_replicated { poll(self.options.patience, following) } else { Ok(()) }
     }
 
+    /// No application of a day uses the active cluster directly.
+    pub(super) fn check_no_direct_clients(&self) -> Result<(), String> {
+        let logs: String = self.instances.iter().map(Instance::log).collect();
+        logs.lines().find(|line| line.contains("clients bypass Pointsman")).map_or(Ok(()), |line| Err(line.into()))
+    }
+
     /// Ends the instances, and returns a line for each whose log fails the day.
     pub(super) fn stop(&mut self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let mut lines = Vec::from_iter(self.check_no_direct_clients().err());
         for instance in &mut self.instances {
             let status = instance.get("/v1/status").unwrap_or_else(Value::from);
             self.journal.save(&format!("status-{}.json", instance.admin.ip()), &format!("{status:#}"));
             lines.extend(fleet::kill_and_check(instance));
+        }
+        // Pointsman works around some denials, so the clients would not show them.
+        for cluster in self.chains.iter().flatten().filter(|_| self.setup.has_authorizer) {
+            let log: String =
+                (0..cluster.size()).map(|broker| cluster.log_tail(broker, usize::MAX)).collect();
+            let denial = log.lines().find(|line| line.contains(" is Denied "));
+            lines.extend(denial.map(|line| format!("{}: {line}", cluster.name())));
         }
         lines
     }

@@ -1,0 +1,223 @@
+//! The check `access`: the clusters' own ACLs, quotas and SCRAM users.
+//!
+//! It has its own connections and deadline. Hosted clusters often refuse these requests, and that is at most a warning.
+
+use super::{
+    kinds::{ACCESS, ACCESS_NOT_COPIED, ACCESS_OF_OTHERS, NOT_VISIBLE, USERS},
+    scope::{Member, Scope},
+};
+use crate::{
+    access::clusters::{EVERYBODY, LocalPrincipals, acl_text, user},
+    kafka::{Admin, CallError, admin::access::Quota},
+    live,
+};
+use pointsman_core::{
+    access::acl::{ANY, Entry, USER},
+    cluster::api_versions::ApiVersions,
+    config::{ClusterSasl, Replication},
+    limits::{READINESS_ACCESS, READINESS_UNUSED_ACCESS},
+    observe::readiness::Finding,
+};
+use pointsman_wire::ApiKey;
+use std::{collections::BTreeSet, sync::Arc};
+use tokio::{
+    task::{JoinSet, spawn_blocking},
+    time::timeout,
+};
+
+/// What one cluster has said, or why it has not.
+struct Answers {
+    /// `None`: it has no authorizer.
+    acls: Result<Option<BTreeSet<Entry>>, String>,
+    quotas: Result<Vec<Quota>, String>,
+    users: Result<BTreeSet<String>, String>,
+}
+
+/// The principals under which clients of Pointsman reach the clusters, apart from its own.
+enum Clients {
+    Any,
+    Only(BTreeSet<String>),
+}
+
+/// The active cluster and one standby.
+struct Comparison<'a> {
+    scope: &'a Scope,
+    standby: &'a Member,
+    clients: &'a Clients,
+    local: LocalPrincipals,
+    found: Vec<Finding>,
+}
+
+/// `offered`: by the active cluster. `standbys`: the indexes of those that have answered in this round.
+pub(super) async fn check(scope: &Arc<Scope>, offered: &ApiVersions, standbys: Vec<usize>) -> Vec<Finding> {
+    if standbys.is_empty() || !(offered.apis.contains_key(&ApiKey::DESCRIBE_ACLS.0) || is_copied(scope)) {
+        return Vec::new();
+    }
+    let clients = Clients::of(scope);
+    if !matters(scope, &clients)
+        && let Some((at, found)) = &scope.active.memory.lock().await.access
+        && scope.now < *at + READINESS_UNUSED_ACCESS
+    {
+        return found.clone();
+    }
+    let mut reads = JoinSet::new();
+    for at in standbys {
+        let scope = scope.clone();
+        reads.spawn(async move { (at, read(&scope.standbys[at]).await) });
+    }
+    let (active, standbys, shared) = (read(&scope.active).await, reads.join_all().await, scope.clone());
+    let compared = spawn_blocking(move || {
+        let each = standbys
+            .iter()
+            .map(|(at, answers)| compare(&shared, &shared.standbys[*at], &clients, [&active, answers]));
+        Vec::from_iter(each.flatten())
+    });
+    let found = compared
+        .await
+        .unwrap_or_else(|error| vec![NOT_VISIBLE.found(None, &format!("ACLs are not compared: {error}"))]);
+    scope.active.memory.lock().await.access = Some((scope.now, found.clone()));
+    found
+}
+
+async fn read(member: &Member) -> Answers {
+    let text = |error: CallError| format!("{}: {}", member.config.name, error.with_api());
+    let failed = |why: String| Answers { acls: Err(why.clone()), quotas: Err(why.clone()), users: Err(why) };
+    let mut answers = failed(text(CallError::late(READINESS_ACCESS)));
+    let asked = async {
+        for server in &member.servers {
+            match live::open(&member.dialer, server, READINESS_ACCESS).await {
+                Ok(mut connection) => {
+                    let mut admin = Admin::Broker(&mut connection);
+                    answers.acls = admin.acls().await.map_err(text);
+                    answers.quotas = admin.quotas().await.map_err(text);
+                    answers.users = admin.scram_users().await.map_err(text);
+                    return;
+                }
+                Err(error) => answers = failed(text(error)),
+            }
+        }
+    };
+    let _ = timeout(READINESS_ACCESS, Box::pin(asked)).await;
+    answers
+}
+
+fn compare(scope: &Scope, standby: &Member, clients: &Clients, both: [&Answers; 2]) -> Vec<Finding> {
+    let acls = both.into_iter().flat_map(|answers| answers.acls.iter().flatten().flatten());
+    let local = scope.local_principals.with_brokers(acls);
+    let mut comparison = Comparison { scope, standby, clients, local, found: Vec::new() };
+    if let Some([wanted, found]) = comparison.visible("ACLs", both.map(|answers| &answers.acls)) {
+        comparison.acls(wanted.as_ref(), found.as_ref());
+    }
+    if let Some([wanted, found]) = comparison.visible("quotas", both.map(|answers| &answers.quotas)) {
+        comparison.quotas(wanted, found);
+    }
+    if let Some([wanted, found]) = comparison.visible("SCRAM users", both.map(|answers| &answers.users)) {
+        comparison.users(wanted, found);
+    }
+    comparison.found
+}
+
+impl Comparison<'_> {
+    fn visible<'a, T>(&mut self, what: &str, both: [&'a Result<T, String>; 2]) -> Option<[&'a T; 2]> {
+        match both {
+            [Ok(wanted), Ok(found)] => return Some([wanted, found]),
+            [Err(why), _] | [_, Err(why)] if matters(self.scope, self.clients) => {
+                self.found.push(
+                    NOT_VISIBLE.found(&self.standby.config.name, &format!("{what} are not compared: {why}")),
+                );
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn acls(&mut self, wanted: Option<&BTreeSet<Entry>>, found: Option<&BTreeSet<Entry>>) {
+        let (from, to) = (&self.scope.active.config.name, &self.standby.config.name);
+        let only_in = |one, other| {
+            let entries = self.local.only_in(one, other).into_iter();
+            Vec::from_iter(entries.map(|entry| (entry.principal.clone(), acl_text(entry))))
+        };
+        match (wanted, found) {
+            (Some(wanted), Some(found)) => {
+                let (missing, further) = (only_in(wanted, found), only_in(found, wanted));
+                self.note(&format!("{to} lacks ACLs of {from}"), missing);
+                if self.standby.is_exclusive {
+                    self.note(&format!("{to} has ACLs that {from} lacks"), further);
+                }
+            }
+            (Some(_), None) => {
+                self.note("the standby has no authorizer", [(EVERYBODY.into(), to.to_string())])
+            }
+            (None, Some(_)) if matters(self.scope, self.clients) => {
+                self.note("only the standby has an authorizer", [(EVERYBODY.into(), to.to_string())]);
+            }
+            (None, _) => {}
+        }
+    }
+
+    fn quotas(&mut self, wanted: &[Quota], found: &[Quota]) {
+        let mut all = self.local.quota_differences(wanted, found);
+        all.retain(|quota| quota.wanted.is_some() || self.standby.is_exclusive);
+        let named = all
+            .iter()
+            .map(|quota| (format!("{USER}{}", user(&quota.entity).unwrap_or(ANY)), quota.to_string()));
+        self.note(&format!("quotas differ on {}", self.standby.config.name), named);
+    }
+
+    fn users(&mut self, wanted: &BTreeSet<String>, found: &BTreeSet<String>) {
+        let (from, to) = (&self.scope.active.config.name, &self.standby.config.name);
+        let missing = Vec::from_iter(wanted.difference(found).filter(|name| !self.local.has_user(name)));
+        // The logins of `credentials` are tried, and may have another mechanism there.
+        let kind = USERS.blocking_if(self.scope.is_passthrough || self.scope.forwards_logins);
+        self.found.extend(kind.naming(to, &format!("{to} lacks SCRAM users of {from}"), missing));
+        let further =
+            found.difference(wanted).filter(|name| self.standby.is_exclusive && !self.local.has_user(name));
+        self.found.extend(USERS.naming(to, &format!("{to} has SCRAM users that {from} lacks"), further));
+    }
+
+    /// `differences`: each with its principal.
+    fn note(&mut self, what: &str, differences: impl IntoIterator<Item = (String, String)>) {
+        let (blocking, others): (Vec<_>, Vec<_>) =
+            differences.into_iter().partition(|(principal, _)| self.clients.include(principal));
+        for (blocks, differences) in [(true, blocking), (false, others)] {
+            let kind = match (is_copied(self.scope), blocks) {
+                (true, _) => ACCESS_NOT_COPIED.blocking_if(blocks),
+                (false, true) => ACCESS,
+                (false, false) => ACCESS_OF_OTHERS,
+            };
+            self.found.extend(kind.naming(
+                &self.standby.config.name,
+                what,
+                differences.iter().map(|(_, text)| text),
+            ));
+        }
+    }
+}
+
+impl Clients {
+    fn of(scope: &Scope) -> Self {
+        if scope.is_passthrough || scope.forwards_logins {
+            return Self::Any;
+        }
+        let members = scope.standbys.iter().chain([&scope.active]);
+        let logins = members.flat_map(|member| member.config.access.credentials.values());
+        // A token can stand for any principal.
+        logins.map(ClusterSasl::principal).collect::<Option<_>>().map_or(Self::Any, Self::Only)
+    }
+
+    fn include(&self, principal: &str) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Only(all) => all.contains(principal) || (principal == EVERYBODY && !all.is_empty()),
+        }
+    }
+}
+
+fn is_copied(scope: &Scope) -> bool {
+    scope.copy.access && scope.replication == Replication::Asynchronous
+}
+
+/// Otherwise differences concern only applications that bypass Pointsman.
+fn matters(scope: &Scope, clients: &Clients) -> bool {
+    is_copied(scope) || clients.include(EVERYBODY)
+}
