@@ -7,11 +7,13 @@ mod admin;
 mod demo;
 mod fleet;
 mod init;
+mod leave;
 mod migrate;
 mod proxy;
 mod readiness;
 mod replication;
 mod reset;
+mod rights;
 mod tools;
 mod traffic;
 mod users;
@@ -22,11 +24,13 @@ use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorK
 pub(crate) use demo::DemoArgs;
 pub(crate) use fleet::{FleetAction, FleetArgs};
 pub(crate) use init::InitArgs;
+pub(crate) use leave::{FinishArgs, LeaveAction, LeaveArgs};
 pub(crate) use migrate::JobArgs;
 pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
 pub(crate) use readiness::ReadinessArgs;
 pub(crate) use replication::{ReplicationAction, ReplicationArgs};
 pub(crate) use reset::{OffsetsArgs, ResetArgs};
+pub(crate) use rights::RightsArgs;
 use serde_json::Value;
 use std::{env, ffi::OsString};
 pub(crate) use tools::{CertsArgs, ConvertArgs, ConvertFrom};
@@ -48,6 +52,7 @@ pub(crate) enum Command {
     Readiness(ReadinessArgs),
     Switch(SwitchArgs),
     Replication(ReplicationArgs),
+    Leave(LeaveArgs),
     ResetOffsets(ResetArgs),
     Migrate(migrate::MigrateArgs),
     Evacuate(migrate::EvacuateArgs),
@@ -73,6 +78,7 @@ pub(crate) enum Command {
     Users(UsersArgs),
     Admins(AdminsArgs),
     Acls(AclsArgs),
+    Rights(RightsArgs),
     State(StateArgs),
     Fleet(FleetArgs),
     Certs(CertsArgs),

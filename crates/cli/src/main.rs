@@ -13,6 +13,7 @@ mod error;
 mod fleet;
 mod http;
 mod init;
+mod leave;
 mod level;
 mod log;
 mod manual;
@@ -23,6 +24,7 @@ mod readiness;
 mod reload;
 mod replication;
 mod reset;
+mod rights;
 mod run;
 mod screen;
 mod service;
@@ -71,6 +73,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
             }
         },
         Command::Replication(args) => replication::run(&args),
+        Command::Leave(args) => leave::run(&args),
         Command::ResetOffsets(args) => reset::run(&args),
         Command::Migrate(args) => say(&migrate::run(&args.job, &args.order())?),
         Command::Evacuate(args) => say(&migrate::run(&args.job, &args.order())?),
@@ -81,6 +84,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Users(args) => say(&users::run(&args)?),
         Command::Admins(args) => say(&admins::run(&args)?),
         Command::Acls(args) => acls::run(&args),
+        Command::Rights(args) => say(&rights::run(&args)?),
         Command::State(args) => state::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Fleet(args) => say(&fleet::run(&args)?),
         Command::Certs(args) => say(&certs::run(&args)?),

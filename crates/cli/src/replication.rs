@@ -40,7 +40,7 @@ pub(crate) fn run(args: &ReplicationArgs) -> Result<ExitCode, Error> {
     };
     let path = format!("{path}/verify");
     let id = begin(&server, &path, topic)?;
-    let report = await_report(&server, &format!("{path}/{id}"))?;
+    let report = await_report(&server, &format!("{path}/{id}"), counts)?;
     show(&report, report_page)?;
     Ok(if report["state"] == "equal" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -58,7 +58,12 @@ fn begin(server: &Server, path: &str, topics: &[String]) -> Result<u64, Error> {
     }
 }
 
-fn await_report(server: &Server, path: &str) -> Result<Value, Error> {
+/// Polls a job until it has ended.
+pub(crate) fn await_report(
+    server: &Server,
+    path: &str,
+    progress: fn(&Value) -> String,
+) -> Result<Value, Error> {
     let [mut answered, mut shown] = [Instant::now(); 2];
     loop {
         sleep(POLL);
@@ -70,13 +75,13 @@ fn await_report(server: &Server, path: &str) -> Result<Value, Error> {
         if report["state"] != "running" {
             return Ok(report);
         } else if shown.elapsed() >= PROGRESS && io::stderr().is_terminal() {
-            eprintln!("{}", counts(&report));
+            eprintln!("{}", progress(&report));
             shown = answered;
         }
     }
 }
 
-fn accepted((code, body): (u16, String)) -> Result<Value, String> {
+pub(crate) fn accepted((code, body): (u16, String)) -> Result<Value, String> {
     let answer: Value = serde_json::from_str(&body).map_err(|_| format!("no JSON: {}", body.trim()))?;
     match (code, answer["error"].as_str(), answer["remedy"].as_str()) {
         (200 | 202, ..) => Ok(answer),

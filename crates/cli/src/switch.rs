@@ -69,7 +69,8 @@ pub(crate) fn run(args: &SwitchArgs) -> Result<String, Error> {
 /// The body of the request.
 fn wish(to: &str, args: &SwitchArgs) -> Value {
     let SwitchArgs { force, accept_differences, give_up_waiting, dry_run, chain, reason, .. } = args;
-    let optional = json!({ "accept_differences": accept_differences, "give_up_waiting": give_up_waiting, "dry_run": dry_run, "chain": chain, "reason": reason });
+    let optional = json!({ "accept_differences": accept_differences, "cut_off_direct": args.cut_off_direct,
+        "give_up_waiting": give_up_waiting, "dry_run": dry_run, "chain": chain, "reason": reason });
     [("to".into(), to.into()), ("force".into(), (*force).into())]
         .into_iter()
         .chain(given(&optional))

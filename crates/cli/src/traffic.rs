@@ -140,10 +140,29 @@ fn clients(answer: &Value) -> String {
         "instances" => Some(list(&row[column]).iter().map(text).collect::<Vec<_>>().join(", ")),
         _ => printable(&row[column]),
     });
-    match number(&answer["total"]).saturating_sub(list(rows).len() as u64) {
+    let shown = match number(&answer["total"]).saturating_sub(list(rows).len() as u64) {
         0 => shown,
         more => format!("{shown}and {more} more; use --search or --limit\n"),
-    }
+    };
+    answer["direct"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .fold(shown, |page, (chain, found)| page + &direct(chain, found))
+}
+
+fn direct(chain: &str, found: &Value) -> String {
+    let topics = list(&found["topics"]).iter().map(|topic| json!({ "written_topic": topic }));
+    let rows = Value::from_iter(topics.chain(list(&found["groups"]).iter().cloned()));
+    let shown = table(&rows, &["written_topic", "group", "hosts", "client_ids"], "", &|row, column| {
+        printable(&row[column]).or_else(|| {
+            list(&row[column]).iter().filter_map(printable).reduce(|all, next| all + ", " + &next)
+        })
+    });
+    format!(
+        "\n{chain}: clients bypass Pointsman (topics: {}, groups: {})\n{shown}",
+        found["topic_count"], found["group_count"]
+    )
 }
 
 fn connections(answer: &Value) -> String {

@@ -5,6 +5,7 @@ use pointsman_core::{
     config::{Positions, Replication, Scope},
     failover::{Ended, Reason},
     log::{ClusterId, Clusters, Logs},
+    observe::direct::{DirectClients, DirectGroup},
     observe::replication::{
         CopyProgress, CopyState, NOT_COVERED, Protection, StandbyCopy, SyncStandby, TopicCopy,
     },
@@ -138,6 +139,7 @@ pub(crate) fn one_log() -> OneLog {
 /// A chain of one cluster on which nothing has happened.
 fn chain(cluster: &str) -> ChainStatus {
     ChainStatus {
+        direct: None,
         chain: vec![cluster.into()],
         active: Some(cluster.into()),
         pinned: false,
@@ -290,6 +292,19 @@ fn home_chain() -> ChainStatus {
         TopicDifference::Partitions { topic: "users".into(), expected: 6, found: 3 },
     ];
     ChainStatus {
+        direct: Some(
+            DirectClients {
+                topics: vec!["orders".into()],
+                topic_count: 1,
+                groups: vec![DirectGroup {
+                    group: "billing".into(),
+                    hosts: ["10.0.0.7".into()].into(),
+                    client_ids: ["app".into()].into(),
+                }],
+                group_count: 1,
+            }
+            .into(),
+        ),
         chain: vec!["primary".into(), "secondary".into()],
         active: Some("secondary".into()),
         pinned: false,

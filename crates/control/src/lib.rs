@@ -4,6 +4,7 @@
 //! channel of [`Signal`](pointsman_core::observe::signal::Signal)s, and the [`Fence`]. Neither crate imports the other.
 
 pub mod access;
+pub mod adoption;
 pub mod api;
 pub mod clock;
 mod cluster_id;

@@ -21,6 +21,7 @@
 mod admission;
 mod availability;
 mod console;
+mod direct;
 mod http;
 mod migration;
 mod peers;
@@ -36,6 +37,7 @@ pub use self::http::*;
 pub use admission::*;
 pub use availability::*;
 pub use console::*;
+pub use direct::*;
 pub use migration::*;
 pub use peers::*;
 pub use placeholders::*;

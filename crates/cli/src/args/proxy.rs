@@ -112,6 +112,9 @@ pub(crate) struct SwitchArgs {
     /// Switch even if the cluster lacks topics that clients use, or has them with another number of partitions
     #[arg(long)]
     pub(crate) accept_differences: bool,
+    /// Switch even if applications use the active cluster directly. They stay there
+    #[arg(long, requires = "to")]
+    pub(crate) cut_off_direct: bool,
     /// With --force, to the active cluster: serve the topics that wait for a lost one, without their uncopied records.
     #[arg(long, requires = "force", conflicts_with = "dry_run")]
     pub(crate) give_up_waiting: bool,

@@ -1,14 +1,15 @@
 //! From the properties of a Kafka client to `tls` and `sasl` of a cluster. Secrets become references.
 
+mod tls;
+
 use super::{
     draft::{Mapping, absolute},
     jaas,
+    origin::{self, Origin},
     properties::Properties,
 };
 use crate::{convert::quoted, output::File};
-use pointsman_control::text_file;
-use pointsman_core::limits::MAX_CONFIG;
-use std::{collections::BTreeSet, path::Path};
+use std::path::Path;
 
 /// Keys that only librdkafka has, and whose values can have a backslash.
 const RAW: [&str; 3] = ["sasl.username", "sasl.password", "sasl.oauthbearer.client.secret"];
@@ -20,6 +21,9 @@ pub(super) struct Access {
     pub(super) sasl: Option<Mapping>,
     /// What the references lead to, beside the configuration.
     pub(super) files: Vec<File>,
+    /// A line for each file that is a copy of another.
+    pub(super) notes: Vec<String>,
+    pub(super) origin: Origin,
 }
 
 /// Where properties come from, and what they are for.
@@ -35,11 +39,12 @@ struct Reader<'a> {
     properties: &'a Properties,
     source: &'a Source<'a>,
     files: Vec<File>,
+    notes: Vec<String>,
 }
 
 impl Access {
     pub(super) fn new(properties: &Properties, source: &Source<'_>) -> Result<Self, String> {
-        let mut reader = Reader { properties, source, files: Vec::new() };
+        let mut reader = Reader { properties, source, files: Vec::new(), notes: Vec::new() };
         let (has_tls, has_sasl) = match &*reader.protocol()?.to_uppercase() {
             "PLAINTEXT" => (false, false),
             "SSL" => (true, false),
@@ -49,7 +54,13 @@ impl Access {
         };
         let tls = has_tls.then(|| reader.tls()).transpose()?;
         let sasl = has_sasl.then(|| reader.sasl()).transpose()?;
-        Ok(Self { tls, sasl, files: reader.files })
+        Ok(Self {
+            tls,
+            sasl,
+            files: reader.files,
+            notes: reader.notes,
+            origin: Origin::new(source.file, properties),
+        })
     }
 }
 
@@ -73,7 +84,8 @@ impl Reader<'_> {
     fn content(&self, keys: &[&str]) -> Result<Option<String>, String> {
         let value = self.value(keys)?;
         let Some(name) = value.as_deref().and_then(variable) else { return Ok(value) };
-        let unset = |_| format!("{}: the environment variable {name} is not set, or is not UTF-8", keys[0]);
+        let key = self.properties.first(keys).unwrap_or(keys[0]);
+        let unset = |_| format!("{key}: the environment variable {name} is not set, or is not UTF-8");
         std::env::var(name).map(Some).map_err(unset)
     }
 
@@ -110,60 +122,8 @@ impl Reader<'_> {
         }
     }
 
-    fn tls(&mut self) -> Result<Mapping, String> {
-        let ca = self.file(
-            "ca",
-            &["ssl.truststore.certificates", "ssl.ca.pem"],
-            &["ssl.truststore.location", "ssl.ca.location"],
-        )?;
-        let cert = self.file(
-            "cert",
-            &["ssl.keystore.certificate.chain", "ssl.certificate.pem"],
-            &["ssl.keystore.location", "ssl.certificate.location"],
-        )?;
-        let key = self.file(
-            "key",
-            &["ssl.keystore.key", "ssl.key.pem"],
-            &["ssl.keystore.location", "ssl.key.location"],
-        )?;
-        let ca_password = self.value(&["ssl.truststore.password"])?.filter(|_| ca.is_some());
-        let key_password =
-            self.value(&["ssl.keystore.password", "ssl.key.password"])?.filter(|_| key.is_some());
-        let takes_any_name =
-            matches!(self.properties.raw("ssl.endpoint.identification.algorithm"), Some("" | "none"));
-        Ok(Mapping::default()
-            .with("ca_file", ca)
-            .with("ca_password", ca_password.map(|text| self.secret("ca-password", &text)))
-            .with("cert_file", cert)
-            .with("key_file", key)
-            .with("key_password", key_password.map(|text| self.secret("key-password", &text)))
-            .with("server_name", takes_any_name.then(|| "none".to_owned())))
-    }
-
-    /// A file that the properties contain as PEM, or name.
-    fn file(&mut self, what: &str, inline: &[&str], named: &[&str]) -> Result<Option<String>, String> {
-        let folder = self
-            .value(named)?
-            .map(|path| self.located(&path))
-            .transpose()?
-            .filter(|path| what == "ca" && Path::new(path).is_dir());
-        let collected =
-            folder.map(|path| certificates(&path).map_err(|why| format!("ssl.ca.location: {path}: {why}")));
-        if let Some(text) = self.content(inline)?.map(Ok).or(collected).transpose()? {
-            let name = format!("{}-{what}.pem", self.source.prefix);
-            self.files.push(File::secret(name.clone(), pem(&text)));
-            return Ok(Some(quoted(&name)));
-        }
-        // With `probe` librdkafka looks for the CAs of the system.
-        match self.value(named)?.filter(|path| path != "probe") {
-            Some(path) if variable(&path).is_none() => Ok(Some(quoted(&self.located(&path)?))),
-            path => Ok(path.as_deref().map(public)),
-        }
-    }
-
     fn sasl(&mut self) -> Result<Mapping, String> {
-        let mechanism =
-            self.value(&["sasl.mechanism", "sasl.mechanisms"])?.unwrap_or_default().to_uppercase();
+        let mechanism = self.value(origin::MECHANISM.properties)?.unwrap_or_default().to_uppercase();
         let options = self.content(&["sasl.jaas.config"])?.map(|text| jaas::options(&text)).transpose();
         let options = options.map_err(|why| format!("sasl.jaas.config: {why}"))?.unwrap_or_default();
         let handler =
@@ -210,13 +170,14 @@ impl Reader<'_> {
 
     /// Options that begin with `oauth.` are those of Strimzi.
     fn token_endpoint(&mut self, options: &jaas::Options) -> Result<String, String> {
-        let url =
-            self.required(options, &["oauth.token.endpoint.uri"], &["sasl.oauthbearer.token.endpoint.url"])?;
-        let id = ["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"];
-        let id = self.required(options, &["clientId", "oauth.client.id"], &id)?;
-        let secret = ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"];
-        let secret = self.required(options, &["clientSecret", "oauth.client.secret"], &secret)?;
-        let scope = self.option(options, &["scope", "oauth.scope"], &["sasl.oauthbearer.scope"])?;
+        let url = self.required(options, &["oauth.token.endpoint.uri"], origin::TOKEN_URL.properties)?;
+        let id = self.required(options, &["clientId", "oauth.client.id"], origin::CLIENT_ID.properties)?;
+        let secret = self.required(
+            options,
+            &["clientSecret", "oauth.client.secret"],
+            origin::CLIENT_SECRET.properties,
+        )?;
+        let scope = self.option(options, &["scope", "oauth.scope"], origin::SCOPE.properties)?;
         let endpoint = Mapping::default()
             .with("url", public(&url))
             .with("client_id", public(&id))
@@ -227,7 +188,7 @@ impl Reader<'_> {
     }
 
     fn extensions(&self, options: &jaas::Options) -> Result<Option<String>, String> {
-        let listed = self.value(&["sasl.oauthbearer.extensions"])?.unwrap_or_default();
+        let listed = self.value(origin::EXTENSIONS.properties)?.unwrap_or_default();
         let own = options
             .iter()
             .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?, value.as_str())));
@@ -278,29 +239,4 @@ fn reference(text: &str) -> Option<&str> {
 fn variable(text: &str) -> Option<&str> {
     let name = reference(text).map(|inner| inner.strip_prefix("env:").unwrap_or(inner))?;
     (!name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')).then_some(name)
-}
-
-/// The certificates in the files of a folder. Links name most of them several times.
-fn certificates(folder: &str) -> Result<String, String> {
-    const MARKS: [&str; 2] = ["-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"];
-    let paths =
-        std::fs::read_dir(folder).map_err(|error| error.to_string())?.flatten().map(|entry| entry.path());
-    let texts = Vec::from_iter(
-        paths.filter(|path| path.is_file()).flat_map(|path| text_file::read_up_to(&path, MAX_CONFIG)),
-    );
-    let bodies = texts
-        .iter()
-        .flat_map(|text| text.split(MARKS[0]).skip(1))
-        .filter_map(|rest| rest.split_once(MARKS[1]));
-    let all = String::from_iter(BTreeSet::from_iter(bodies.map(|(body, _)| MARKS.join(body))));
-    if all.is_empty() { Err("the folder has no readable certificate in PEM".into()) } else { Ok(all) }
-}
-
-/// Restores the line breaks that continued lines have lost.
-fn pem(text: &str) -> String {
-    let part = |(number, part): (usize, &str)| match number % 2 {
-        0 => part.split_whitespace().flat_map(|line| [line, "\n"]).collect(),
-        _ => format!("-----{part}-----\n"),
-    };
-    text.split("-----").enumerate().map(part).collect()
 }

@@ -1,6 +1,9 @@
 //! What the clusters add to a draft: their brokers, the number of ports, and topics that each keeps for itself.
 
-use super::draft::{Cluster, Draft};
+use super::{
+    direct,
+    draft::{Cluster, Draft},
+};
 use pointsman_control::live::{self, Report};
 use pointsman_core::{
     access::reserved,
@@ -18,8 +21,11 @@ const MOST: u16 = 15;
 const HOSTED: [&str; 2] = [".confluent.cloud", ".kafka-serverless."];
 /// Beginnings of the topics of registries and of vendors' brokers.
 const LOCAL: [&str; 3] = ["_schemas", "_confluent", "_redpanda"];
+/// Parts of the errors that a listener with another security protocol causes.
+const OTHER_PROTOCOL: [&str; 6] =
+    ["closed", "reset", "end of file", "no answer", "too large for a login", "SaslHandshake"];
 
-/// `config`: the draft with the addresses that the user has given. Returns a line for each warning.
+/// `config`: the draft with the addresses that the user has given. Returns a line for each warning and note.
 pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<String, String> {
     let [primary, secondary] = [0, 1].map(|at| Box::pin(live::ask(&config.clusters[at], config)));
     let (primary, secondary) = tokio::join!(primary, secondary);
@@ -40,7 +46,8 @@ pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<S
         .map(ToString::to_string)
         .collect();
     draft.excluded.sort();
-    Ok(warnings([&primary, &secondary]))
+    let groups = live::terms::occupied_groups(&config.clusters[0], &primary).await;
+    Ok(warnings([&primary, &secondary]) + &direct::note(&groups.map_err(|error| error.to_string())))
 }
 
 /// Signs that these are not the clusters that the user means. `check --live` cannot tell them from a set-up in use.
@@ -60,21 +67,24 @@ fn warnings(both: [&Topology; 2]) -> String {
 fn topology(cluster: &Cluster, report: &Report) -> Result<Arc<Topology>, String> {
     let name = cluster.name;
     if let Some((node, address, why)) = report.unreachable.first() {
+        let why = cluster.origin.reword(why);
         return Err(format!(
             "broker {node} of the {name} advertises {address}, which cannot be reached: {why}; use a listener that serves this machine"
         ));
     }
     report.topology.clone().ok_or_else(|| {
-        let failed = report
-            .servers
-            .iter()
-            .filter_map(|(server, answer)| Some(format!("\n  {server}: {}", answer.as_ref().err()?)));
-        let hint = if cluster.sasl.is_none() {
-            "\n  if it needs TLS or a login, give a client.properties with --properties"
-        } else {
-            ""
+        let failed = report.servers.iter().filter_map(|(server, answer)| {
+            Some(format!("\n  {server}: {}", cluster.origin.reword(answer.as_ref().err()?)))
+        });
+        let failed = String::from_iter(failed);
+        let Some(file) = &cluster.origin.file else {
+            let hint = "if it needs TLS or a login, give a client.properties with --properties";
+            return format!("the {name} cannot be asked:{failed}\n  {hint}");
         };
-        format!("the {name} cannot be asked:{}{hint}", String::from_iter(failed))
+        let is_mismatch = OTHER_PROTOCOL.iter().any(|sign| failed.contains(sign));
+        let hint =
+            if is_mismatch { "\n  check that `security.protocol` is that of this listener" } else { "" };
+        format!("the {name} cannot be asked with {}:{failed}{hint}", file.display())
     })
 }
 

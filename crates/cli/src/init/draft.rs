@@ -1,5 +1,6 @@
 //! The text of the recommended configuration.
 
+use super::origin::Origin;
 use crate::{args::InitArgs, convert::quoted, output::File};
 use pointsman_core::config::Address;
 use std::{
@@ -28,6 +29,7 @@ pub(super) struct Cluster {
     pub(super) servers: Vec<Address>,
     pub(super) tls: Option<Mapping>,
     pub(super) sasl: Option<Mapping>,
+    pub(super) origin: Origin,
     /// With two brokers a majority would let neither restart.
     pub(super) needs_one_broker: bool,
 }

@@ -3,9 +3,12 @@
 //! It writes nothing before both clusters have accepted the logins, never replaces a file, and never prints a secret.
 
 mod access;
+mod direct;
 mod discover;
 mod draft;
 mod jaas;
+mod jks;
+mod origin;
 mod properties;
 mod quotas;
 mod terms;
@@ -59,7 +62,7 @@ fn write(args: &InitArgs) -> Result<String, String> {
         args.output.file_name().and_then(OsStr::to_str).ok_or("--output must name a file, in UTF-8")?;
     let directory = args.output.parent().unwrap_or(Path::new(""));
     let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
-    let (mut draft, mut files) = first_draft(args, stem)?;
+    let (mut draft, mut files, copies) = first_draft(args, stem)?;
     let mut paths = Vec::from_iter(
         [name].into_iter().chain(files.iter().map(|file| &*file.name)).map(|name| directory.join(name)),
     );
@@ -74,23 +77,23 @@ fn write(args: &InitArgs) -> Result<String, String> {
     }
     let warnings = until_signal(async {
         let trial = Trial::new(directory, &files)?;
-        let config = trial.load(draft.text()?)?;
+        let config = trial.load(&draft)?;
         check_entrance(args, &config)?;
         let warnings = discover::complete(&mut draft, &config).await?;
         let terms = terms::take_over(&mut draft, &config, acls_name).await?;
         trial.add(draft.acls.as_slice())?;
-        trial.load(draft.text()?).map(|_| warnings + &terms)
+        trial.load(&draft).map(|_| warnings + &terms)
     })?;
     files.push(File::public(name.to_owned(), draft.text()?));
     paths.extend(acls_path.filter(|_| draft.acls.is_some()));
     files.extend(draft.acls);
     output::write(directory, &files, false)?;
-    Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).chain([warnings]).collect())
+    Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).chain([copies, warnings]).collect())
 }
 
-/// The draft with the given addresses, and the files that it refers to.
-fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<File>), String> {
-    let (mut clusters, mut all) = (Vec::new(), Vec::new());
+/// The draft with the given addresses, the files that it refers to, and a line for each of them that is a copy.
+fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<File>, String), String> {
+    let (mut clusters, mut all, mut copies) = (Vec::new(), Vec::new(), String::new());
     let named = |file: &Path, why| format!("{}: {why}", file.display());
     let read =
         |file: &'a Path| Properties::read(file).map(|read| (file, read)).map_err(|why| named(file, why));
@@ -105,15 +108,17 @@ fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<Fil
             let source = Source { file, prefix: &format!("{stem}-{name}"), host: &servers[0].host };
             Access::new(properties, &source).map_err(|why| named(file, why))
         });
-        let Access { tls, sasl, files } = access.transpose()?.unwrap_or_default();
-        clusters.push(Cluster { name, servers: servers.clone(), tls, sasl, needs_one_broker: false });
+        let Access { tls, sasl, files, notes, origin } = access.transpose()?.unwrap_or_default();
+        clusters.push(Cluster { name, servers: servers.clone(), tls, sasl, origin, needs_one_broker: false });
         all.extend(files);
+        copies.extend(notes);
     }
     let interface = if args.advertise.is_some() { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
     let first = args.listen.unwrap_or((interface, FIRST_PORT).into());
     Ok((
         Draft { args, clusters, listen: (first, 1), excluded: Vec::new(), acls: None, limits: Vec::new() },
         all,
+        copies,
     ))
 }
 

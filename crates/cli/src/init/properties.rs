@@ -43,6 +43,11 @@ impl Properties {
         self.0.keys().map(String::as_str)
     }
 
+    /// The first of these keys that has a value.
+    pub(super) fn first<'k>(&self, keys: &[&'k str]) -> Option<&'k str> {
+        keys.iter().copied().find(|key| self.raw(key).is_some_and(|value| !value.is_empty()))
+    }
+
     /// A value as librdkafka's tools take it: they know no escapes.
     pub(super) fn raw(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)

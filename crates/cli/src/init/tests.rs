@@ -12,7 +12,7 @@ fn read(bytes: impl AsRef<[u8]>) -> Result<(String, Vec<String>), String> {
         prefix: "p",
         host: "b-1.x.kafka.eu-west-1.amazonaws.com",
     };
-    let Access { tls, sasl, files } = Access::new(&Properties::parse(bytes.as_ref())?, &source)?;
+    let Access { tls, sasl, files, .. } = Access::new(&Properties::parse(bytes.as_ref())?, &source)?;
     let keys = [("tls", tls), ("sasl", sasl)].map(|(key, of)| of.map(|of| format!("{key}: {of}")));
     Ok((
         Vec::from_iter(keys.into_iter().flatten()).join(", "),
@@ -85,6 +85,17 @@ fn a_fault_names_its_cause_and_no_secret() {
     ] {
         let error = read(&properties).expect_err(cause);
         assert!(error.contains(cause) && !error.contains("hunter2"), "{properties}: {error}");
+    }
+}
+
+#[test]
+fn a_refused_client_certificate_names_the_keys_of_the_library() {
+    for (text, keys) in [
+        ("ssl.truststore.location=t", "`ssl.keystore.location`"),
+        ("ssl.ca.location=t", "`ssl.certificate.location` and `ssl.key.location`"),
+    ] {
+        let origin = origin::Origin::new(Path::new("p"), &Properties::parse(text.as_bytes()).unwrap());
+        assert!(origin.reword("received fatal alert: BadCertificate").ends_with(keys), "{text}");
     }
 }
 

@@ -30,6 +30,14 @@ pub(super) fn words(name: &str, answer: &Value) -> (bool, String) {
         lines.push(listed(unread.iter().map(group), number(&preview["unread_total"])));
     }
     lines.push(format!("{} client connections", number(&preview["connections"])));
+    let direct =
+        serde_json::from_value::<pointsman_core::observe::direct::DirectClients>(preview["direct"].clone())
+            .ok();
+    lines.extend(match &direct {
+        Some(direct) if direct.is_empty() => Some("no client bypasses Pointsman".into()),
+        Some(direct) => Some(format!("direct clients would be cut off: {direct}")),
+        None => preview.get("copy").map(|_| "it is not known whether clients bypass Pointsman".into()),
+    });
     match number(&preview["open_transactions"]) {
         0 => {}
         1 => lines.push("1 open transaction, which may end first".into()),
@@ -43,7 +51,13 @@ pub(super) fn words(name: &str, answer: &Value) -> (bool, String) {
     lines.extend(list(&preview["notes"]).iter().map(|note| format!("note: {}", text(note))));
     let refused = preview["refused"].as_bool() == Some(true);
     if refused {
-        lines.push("It would be refused without --accept-differences".into());
+        let needed =
+            match (direct.is_some_and(|direct| !direct.is_empty()), number(&preview["differences_in_use"])) {
+                (false, _) => "--accept-differences",
+                (true, 0) => "--cut-off-direct",
+                (true, _) => "--accept-differences and --cut-off-direct",
+            };
+        lines.push(format!("It would be refused without {needed}"));
     }
     (refused, lines.join("\n"))
 }

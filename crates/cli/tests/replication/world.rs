@@ -159,7 +159,8 @@ impl World {
     }
 
     pub(super) fn switch(&self, to: usize) {
-        fleet::switch(Path::new(BINARY), &[self.instance().admin], NAMES[to]).expect("a switch");
+        fleet::switch_with(Path::new(BINARY), &[self.instance().admin], NAMES[to], &["--cut-off-direct"])
+            .expect("a switch");
         self.until_active(to);
     }
 

@@ -19,11 +19,13 @@ macro_rules! embed {
 
 /// Paths below `/console/`, with their content.
 const FILES: &[(&str, &str)] = embed![
+    "aftermath.js",
     "api.js",
     "app.js",
     "chain.js",
     "chart.js",
     "dialog.js",
+    "direct.js",
     "form.js",
     "format.js",
     "icon.svg",

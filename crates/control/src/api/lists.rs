@@ -63,8 +63,17 @@ async fn list_clients(State(api): State<Api>, uri: Uri) -> Response {
     let of_fleet = Query::parse(uri.query().unwrap_or_default(), &clients::ACCEPTED)
         .map_or(Some(false), |query| query.of_fleet);
     let others = api.handle.list_of_others(crate::handle::lists::List::Clients, of_fleet).await;
-    answer(api, uri, &clients::ACCEPTED, move |_, sources, query| clients::list(sources, query, &others))
-        .await
+    let (chains, now) =
+        (api.handle.ask(crate::handle::Request::Served).await.unwrap_or_default(), api.console.clock.now());
+    let direct = chains
+        .into_iter()
+        .filter_map(move |chain| Some((chain.id.to_string(), chain.direct?.get(chain.term, now)?)));
+    answer(api, uri, &clients::ACCEPTED, move |_, sources, query| {
+        let mut page = clients::list(sources, query, &others);
+        page.direct.extend(direct.filter(|(_, direct)| !direct.is_empty()));
+        page
+    })
+    .await
 }
 
 async fn list_audit(State(api): State<Api>, uri: Uri) -> Response {

@@ -13,6 +13,7 @@ mod events;
 mod forget;
 mod guard;
 pub mod health_listeners;
+mod leave;
 mod lists;
 mod migrations;
 mod offsets;

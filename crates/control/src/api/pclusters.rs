@@ -87,15 +87,16 @@ pub(super) async fn switch(
 
 /// Parses a query such as `to=failover&force=true`. Names of clusters need no decoding.
 fn order(query: &str, caller: &Caller) -> Option<Order> {
-    let (mut to, mut force, mut accept_differences) = (None, false, false);
+    let (mut to, mut force, mut accept_differences, mut cut_off_direct) = (None, false, false, false);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         match pair.split_once('=')? {
             ("to", name) if !name.is_empty() => to = Some(Arc::from(name)),
             ("force", word) => force = word.parse().ok()?,
             ("accept_differences", word) => accept_differences = word.parse().ok()?,
+            ("cut_off_direct", word) => cut_off_direct = word.parse().ok()?,
             _ => return None,
         }
     }
     let command = Command::Switch { to: to?, seen: None, force };
-    Some(Order { accept_differences, caller: caller.description(), ..command.into() })
+    Some(Order { accept_differences, cut_off_direct, caller: caller.description(), ..command.into() })
 }

@@ -49,6 +49,7 @@ pub fn router(api: Api) -> Router {
         .merge(migrations::routes())
         .merge(super::details::routes())
         .merge(replication::routes(api.clone()))
+        .merge(super::leave::routes(api.clone()))
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)

@@ -47,6 +47,9 @@ pub(super) struct Body {
     /// Switch even if topics differ.
     #[serde(default)]
     accept_differences: bool,
+    /// Switch even if applications use the active cluster directly.
+    #[serde(default)]
+    cut_off_direct: bool,
     /// With force, to the active cluster: serve the topics that wait for a lost one, without their uncopied records.
     #[serde(default)]
     give_up_waiting: bool,
@@ -81,7 +84,7 @@ pub(super) struct NotDone {
     /// The same in one word.
     #[schemars(extend("enum" = [
         "bad_body", "no_virtual_cluster", "no_cluster", "no_chain", "several_chains", "not_in_chain",
-        "already_active", "no_quorum", "ends_unknown", "not_in_sync", "topics_differ", "outdated", "nothing_preferred",
+        "already_active", "no_quorum", "ends_unknown", "not_in_sync", "topics_differ", "direct_clients", "outdated", "nothing_preferred",
         "switching", "not_pinned", "each_slot_alone", "too_many_spans", "state_not_stored", "no_leader", "no_answer",
     ]))]
     code: &'static str,
@@ -103,7 +106,8 @@ pub(super) async fn switch(
         Ok(parsed) => parsed,
         Err(error) => return bad_body(&error.to_string()),
     };
-    let Body { to, chain, force, seen, accept_differences, give_up_waiting, dry_run, reason } = parsed;
+    let Body { to, chain, force, seen, accept_differences, cut_off_direct, give_up_waiting, dry_run, reason } =
+        parsed;
     if reason.as_ref().is_some_and(|r| r.len() > MAX_REASON || r.chars().any(char::is_control)) {
         return bad_body(&format!("expected a reason of one line and at most {MAX_REASON} bytes"));
     }
@@ -115,6 +119,7 @@ pub(super) async fn switch(
             command,
             chain,
             accept_differences,
+            cut_off_direct,
             give_up_waiting,
             dry_run,
             reason,
@@ -184,6 +189,7 @@ pub(super) fn parameters(order: &Order) -> Value {
         let flags = [
             ("force", *force),
             ("accept_differences", order.accept_differences),
+            ("cut_off_direct", order.cut_off_direct),
             ("give_up_waiting", order.give_up_waiting),
             ("dry_run", order.dry_run),
         ];
@@ -218,6 +224,11 @@ pub(super) fn refusal(why: &CommandError) -> Response {
             let remedy = "create them there as they are here, or accept the differences";
             (StatusCode::CONFLICT, "topics_differ", remedy.into())
         }
+        CommandError::Direct(_) => (
+            StatusCode::CONFLICT,
+            "direct_clients",
+            "move them to Pointsman first, or add --cut-off-direct".into(),
+        ),
         CommandError::Refused(refusal) => {
             let status = match refusal {
                 Refusal::NotInChain(_) => StatusCode::UNPROCESSABLE_ENTITY,

@@ -20,6 +20,7 @@ use super::{
     },
 };
 use crate::{
+    adoption::leave::report as leave,
     console::{acls, audit, clients, groups, members, partitions, timelines, topics, users},
     handle::{Decision, topic_offsets::TopicOffsets},
     jobs::{
@@ -292,6 +293,7 @@ pub(super) const ROUTES: &[Operation] = &[
         parameter("to", "The cluster to make active").required(),
         parameter("force", "Also without quorum").of(Kind::Boolean),
         parameter("accept_differences", "Also to a cluster whose topics differ").of(Kind::Boolean),
+        parameter("cut_off_direct", "Also if applications connect directly").of(Kind::Boolean),
     ])
     .answers(&[
         json::<Message>(200, "It is decided, or was so already"),
@@ -415,6 +417,25 @@ pub(super) const ROUTES: &[Operation] = &[
         .answers(&[
             json::<Verification>(200, "The report so far"),
             json::<NoReplication>(404, "This process has no such comparison"),
+        ]),
+    post(
+        "/v1/virtual-clusters/{name}/leave",
+        "leave",
+        "starts to prepare the active cluster for direct clients",
+    )
+    .parameters(&[NAME])
+    .body::<leave::Order>()
+    .answers(&[
+        json::<leave::Report>(202, "The step has begun"),
+        json::<Failure>(400, "The body is invalid"),
+        json::<Failure>(404, "There is no such virtual cluster"),
+        json::<Failure>(409, "There is nothing to prepare, or a clean copy is running"),
+    ]),
+    get("/v1/virtual-clusters/{name}/leave/{id}", "leaving", "what direct clients find after that step")
+        .parameters(&[NAME, parameter("id", "The id of the step").of(Kind::Integer)])
+        .answers(&[
+            json::<leave::Report>(200, "The report so far"),
+            json::<Failure>(404, "This process has no such step"),
         ]),
     get("/v1/openapi.json", "openapi", "this API as an OpenAPI 3.1 document")
         .answers(&[json::<OpenApi>(200, "OpenAPI 3.1")]),

@@ -70,7 +70,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 Request::Snapshot(reply) => drop(reply),
                 Request::PollTopics(_, reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
-                Request::PreviewChain(..) | Request::AddChain(..) => {}
+                Request::PreviewChain(..) | Request::AddChain(..) | Request::Served(_) => {}
                 Request::RollCall(reply) | Request::ForgetMembers(reply) => {
                     drop(reply.send(vec!["proxy-3".into()]));
                 }
@@ -117,6 +117,7 @@ fn survey(name: &str, command: Command) -> Result<Survey, CommandError> {
     let Decision { generation, from, .. } = obey(name, command)?;
     let difference = TopicDifference::Partitions { topic: "orders".into(), expected: 6, found: 3 };
     let preview = Preview {
+        direct: None,
         refused: false,
         differences: vec![Difference { difference, in_use }],
         differences_total: 1,
@@ -242,6 +243,11 @@ async fn the_description_has_exactly_the_routes_that_exist() {
                 running.json(method, &path.replace(['{', '}'], "")).await.1["code"],
                 "no_virtual_cluster"
             );
+            continue;
+        }
+        if path.contains("/leave") {
+            // These need clusters: see `cli/tests/adoption/`.
+            assert_eq!(running.json(method, &path.replace(['{', '}'], "")).await.0, 404);
             continue;
         }
         if path.contains("/replication") {

@@ -32,6 +32,9 @@ pub(crate) struct Page {
     clients: Vec<Shown>,
     /// Clients with old protocol versions, on all pages.
     old_total: usize,
+    /// Who uses an active cluster without Pointsman, by chain. Filters do not apply.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) direct: BTreeMap<String, Arc<pointsman_core::observe::direct::DirectClients>>,
     /// The instances of the fleet that are missing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
@@ -146,6 +149,7 @@ pub(crate) fn list(sources: &[Source<'_>], query: &Query, others: &Others) -> Pa
         total: rows.len(),
         clients: query.page(rows, order, |row| row.show(query)),
         old_total: old,
+        direct: BTreeMap::new(),
         warnings,
     }
 }

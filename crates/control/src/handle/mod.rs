@@ -39,6 +39,8 @@ pub enum Request {
     Logs(ChainId, oneshot::Sender<Result<OneLog, NoLogs>>),
     /// The standbys to which a virtual cluster copies its records. `None`: there is no such virtual cluster.
     Copies(Arc<str>, oneshot::Sender<Option<Copies>>),
+    /// The chains with one log that a cluster serves now.
+    Served(oneshot::Sender<Vec<crate::adoption::chain::ServedChain>>),
     /// Polls the topics of a cluster. The answer comes after that.
     PollTopics(Arc<str>, oneshot::Sender<()>),
     /// The snapshot that was published last.
@@ -108,6 +110,8 @@ pub struct Order {
     pub chain: Option<Arc<str>>,
     /// Allows a switch to a cluster that lacks topics that clients use, or has a different number of partitions.
     pub accept_differences: bool,
+    /// Allows a switch that leaves direct clients on the old cluster.
+    pub cut_off_direct: bool,
     /// A forced switch to the active cluster serves the topics that wait for a lost one.
     pub give_up_waiting: bool,
     /// Only previews the switch.
@@ -124,6 +128,7 @@ impl From<Command> for Order {
             command,
             chain: None,
             accept_differences: false,
+            cut_off_direct: false,
             give_up_waiting: false,
             dry_run: false,
             reason: None,
@@ -194,6 +199,9 @@ pub enum CommandError {
         /// The number of these topics.
         total: usize,
     },
+    /// Applications use the active cluster without Pointsman.
+    #[error("a switch would cut off direct clients: {0}")]
+    Direct(Arc<pointsman_core::observe::direct::DirectClients>),
     /// The failover machine refused it.
     #[error("{0}")]
     Refused(Refusal),
@@ -339,19 +347,27 @@ impl Handle {
             let _ = timeout(SURVEY_WAIT, refresh).await;
             is_fresh = true;
         };
-        preview.refused = !order.accept_differences && !force && preview.differences_in_use > 0;
+        let direct = preview.direct.clone().filter(|direct| !direct.is_empty());
+        let differs = !order.accept_differences && preview.differences_in_use > 0;
+        preview.refused = !force && (differs || (direct.is_some() && !order.cut_off_direct));
         if order.dry_run {
             preview.instances_silent = self.roll_call().await?;
             let (to, preview) = (Some(to.clone()), Some(preview));
             let decision = Decision { generation, chain, from, to, warnings: Vec::new(), preview };
             return Ok(Ok(Checked::DryRun(Box::new(decision))));
         }
-        if preview.refused {
+        if differs {
             let (mut differences, total) = (preview.differences, preview.differences_in_use);
             differences.retain(|d| d.in_use);
             return Ok(Err(CommandError::Differs { to: to.clone(), differences, total }));
         }
-        Ok(Ok(Checked::Go(preview.warnings(to))))
+        Ok(match direct {
+            Some(direct) if preview.refused => Err(CommandError::Direct(direct)),
+            _ => {
+                let cut_off = direct.map(|direct| format!("direct clients stay behind: {direct}"));
+                Ok(Checked::Go(preview.warnings(to).into_iter().chain(cut_off).collect()))
+            }
+        })
     }
 
     pub(crate) async fn roll_call(&self) -> Result<Vec<Arc<str>>, ShuttingDown> {

@@ -35,8 +35,11 @@ impl fmt::Debug for Survey {
 /// The consequences of a switch.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 pub struct Preview {
-    /// Whether the switch would be refused, because topics differ that clients use.
+    /// Whether the switch would be refused, because topics differ that clients use, or because of direct clients.
     pub refused: bool,
+    /// Who uses the active cluster without Pointsman, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direct: Option<Arc<pointsman_core::observe::direct::DirectClients>>,
     /// Topics that the other cluster lacks, or that have a different number of partitions there. At most 100, those in
     /// use first.
     pub differences: Vec<Difference>,

@@ -64,7 +64,7 @@ impl CallError {
     }
 
     /// The message, for a reader who does not know which request has failed.
-    pub(crate) fn with_api(&self) -> String {
+    pub fn with_api(&self) -> String {
         if let Self::Code { api, .. } = self { format!("{api} gets {self}") } else { self.to_string() }
     }
 

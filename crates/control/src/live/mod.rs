@@ -94,13 +94,7 @@ impl Role {
 /// error.
 pub async fn ask(cluster: &ClusterConfig, config: &Config) -> Report {
     let role = Role::of(cluster, config);
-    let tasks = Tasks::default();
-    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
-    // If the source does not answer, the list stays empty, which is reported below.
-    let _ = timeout(SOURCE_WAIT, source.wait_for(|servers| !servers.is_empty())).await;
-    let servers = source.borrow().clone();
-    drop(source);
-    tasks.end().await;
+    let servers = servers(cluster).await;
     let mut report = Report::default();
     if servers.is_empty() {
         report.notes.push("no bootstrap servers: their source has named none".into());
@@ -174,6 +168,17 @@ async fn denied(
         denied.extend(open(&dialer, server, DEADLINE).await.err().map(|why| (name.clone(), why.to_string())));
     }
     denied
+}
+
+/// The bootstrap servers of a cluster. The list is empty if their source does not answer.
+pub(crate) async fn servers(cluster: &ClusterConfig) -> Vec<Address> {
+    let tasks = Tasks::default();
+    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
+    let _ = timeout(SOURCE_WAIT, source.wait_for(|servers| !servers.is_empty())).await;
+    let servers = source.borrow().clone();
+    drop(source);
+    tasks.end().await;
+    servers
 }
 
 /// A new connection with its login.

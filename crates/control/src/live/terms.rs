@@ -1,9 +1,10 @@
-//! The terms on which a cluster serves its clients: what it allows them, and how far away it is.
+//! The terms on which a cluster serves its clients: what it allows them, which groups they form, and how far away it is.
 
 pub use crate::kafka::admin::access::Quota;
 use crate::kafka::{Admin, CallError, Connection};
 use pointsman_core::{
     access::acl::Entry,
+    cluster::topology::Topology,
     config::{Address, ClusterConfig},
 };
 use pointsman_socket::Dialer;
@@ -40,6 +41,27 @@ pub async fn ask(cluster: &ClusterConfig, broker: &Address) -> Result<Terms, Cal
         }
         let mut admin = Admin::Broker(&mut connection);
         Ok(Terms { acls: admin.acls().await, quotas: admin.quotas().await, round_trip })
+    };
+    timeout(DEADLINE, Box::pin(asked)).await.map_err(|_| CallError::late(DEADLINE))?
+}
+
+/// The groups that have members now, as far as Pointsman's user may see them.
+///
+/// # Errors
+/// A broker cannot be reached, or does not list its groups.
+pub async fn occupied_groups(
+    cluster: &ClusterConfig,
+    topology: &Topology,
+) -> Result<BTreeSet<String>, CallError> {
+    let dialer = Dialer::default().of(&cluster.name);
+    dialer.set_access(cluster.name.clone(), &cluster.access);
+    let asked = async {
+        let mut groups = BTreeSet::new();
+        for broker in topology.brokers.values().filter(|broker| broker.listed) {
+            let mut connection = Connection::open(&dialer, &broker.address, DEADLINE).await?;
+            groups.extend(Admin::Broker(&mut connection).occupied_groups().await?);
+        }
+        Ok(groups)
     };
     timeout(DEADLINE, Box::pin(asked)).await.map_err(|_| CallError::late(DEADLINE))?
 }

@@ -6,6 +6,7 @@
 mod apis;
 mod availability;
 mod chains;
+mod direct;
 mod fleet;
 mod lags;
 mod process;
@@ -310,6 +311,7 @@ pub const FAMILIES: &[Family] = &[
     ),
     readiness::READY,
     readiness::FINDINGS,
+    direct::DIRECT,
     replication::LAG_RECORDS,
     replication::LAG_SECONDS,
     replication::LATE_RECORDS,

@@ -102,6 +102,30 @@ pub(super) const CREDENTIALS: Kind = Kind {
     consequence: "New connections for clients fail, even while older ones work.",
     remedy: "Create the user on that cluster, or correct its secret in sasl or credentials.",
 };
+pub(super) const ACCESS: Kind = Kind {
+    check: "access",
+    severity: Blocker,
+    consequence: "Clients have other rights or quotas after a failover.",
+    remedy: "Make them equal, or set copy.access with a replication. List principals that may differ in local_principals.",
+};
+pub(super) const ACCESS_OF_OTHERS: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "Applications that connect directly have other rights or quotas there.",
+    remedy: "Make them equal, or set copy.access with a replication. List principals that may differ in local_principals.",
+};
+pub(super) const ACCESS_NOT_COPIED: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "These principals have other rights or quotas there.",
+    remedy: "Wait for copy.access. If this stays, the leader's log says why; then make them equal yourself.",
+};
+pub(super) const USERS: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "These users can log in on only one of the clusters.",
+    remedy: "Create or delete them yourself, because passwords cannot be copied. Or list them in local_principals.",
+};
 pub(super) const BAD_CERTIFICATE: Kind = Kind {
     check: "certificates",
     severity: Blocker,
@@ -245,6 +269,12 @@ pub(super) const QUORUM_ONLY: Kind = Kind {
     severity: Warning,
     consequence: "Clients stay on a cluster that has quorum, even if some of their partitions take no write.",
     remedy: "Set failover.unavailable_after to 20s, and reload.",
+};
+pub(super) const DIRECT: Kind = Kind {
+    check: "direct",
+    severity: Warning,
+    consequence: "They stay on that cluster at a failover. A planned switch is refused, and a failback waits.",
+    remedy: "Give them Pointsman's address as bootstrap.servers. `pointsman clients` lists them.",
 };
 pub(super) const HASTY: Kind = Kind {
     check: "standby",

@@ -2,7 +2,7 @@
 
 use super::{
     copy,
-    coverage::NEVER_COPIED,
+    coverage::never_copied,
     kinds::{
         BAD_CERTIFICATE, CREDENTIALS, HASTY, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE,
         PANIC, PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED,
@@ -37,6 +37,7 @@ pub(crate) struct Evidence {
 pub(crate) struct ChainEvidence {
     pub(crate) id: ChainId,
     pub(crate) replication: Replication,
+    pub(crate) copies_access: bool,
     pub(crate) is_automatic: bool,
     /// It is replicated, and has no `failover.unavailable_after`.
     pub(crate) counts_only_quorum: bool,
@@ -131,6 +132,11 @@ impl Judged<'_> {
             .extend(self.all.has_panicked.then(|| PANIC.found(None, "a task of this instance has panicked")));
         found.extend((!self.own.is_automatic).then(|| MANUAL.found(None, "automatic failover is off")));
         found.extend(self.advice());
+        let direct = self.chain.direct.as_ref().filter(|direct| !direct.is_empty());
+        found.extend(direct.map(|direct| {
+            super::kinds::DIRECT
+                .found(self.chain.active.as_ref(), &format!("clients bypass Pointsman: {direct}"))
+        }));
         found.extend(self.standbys().flat_map(|standby| self.of_standby(standby)));
         found.extend(self.status.certificates.iter().filter_map(|of| self.of_certificate(of)));
         found.extend(self.tables().into_iter().chain(self.stale_offsets()));
@@ -225,7 +231,11 @@ impl Judged<'_> {
         };
         match verdict {
             Verdict::Ready if self.own.replication == Replication::Asynchronous => {
-                format!("If {from} dies now, clients move to {to}. {} {NEVER_COPIED}", self.records(from, to))
+                format!(
+                    "If {from} dies now, clients move to {to}. {} {}",
+                    self.records(from, to),
+                    never_copied(self.own.copies_access)
+                )
             }
             Verdict::Ready => format!("If {from} dies now, clients move to {to}. {}", self.records(from, to)),
             Verdict::NotReady => {

@@ -43,6 +43,7 @@ pub(crate) struct Chain {
     pub(crate) machine: Machine,
     pub(crate) handover: Handover,
     pub(super) outage: PartialOutage,
+    pub(super) direct: crate::adoption::chain::DirectCell,
     /// Only in passthrough mode.
     pub(crate) passthrough: Option<Passthrough>,
     /// Only with [`Positions::OneLog`].
@@ -135,6 +136,7 @@ impl Chain {
             machine,
             handover,
             outage: PartialOutage::default(),
+            direct: Default::default(),
             passthrough: Passthrough::new(config),
             one_log,
             waits_since: None,
@@ -285,8 +287,21 @@ impl Chain {
         self.one_log.is_some() && is_up && self.clusters.contains(&left.config.name)
     }
 
+    /// Every switch is a warning, except a start on the first cluster of the chain.
     pub(super) fn log_switch(&self, entry: &SwitchStatus) {
         let or_none = |name: &Option<String>| name.clone().unwrap_or_else(|| "none".into());
+        let is_preferred = entry.to.as_deref() == self.clusters.first().map(|name| &**name);
+        if entry.cause == Some(Reason::Start) && is_preferred {
+            tracing::info!(
+                virtual_cluster = self.id.name(),
+                generation = entry.generation,
+                from = or_none(&entry.from),
+                to = or_none(&entry.to),
+                "switch: {}",
+                entry.reason
+            );
+            return;
+        }
         tracing::warn!(
             virtual_cluster = self.id.name(),
             generation = entry.generation,

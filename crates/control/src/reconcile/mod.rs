@@ -336,6 +336,22 @@ async fn launch(
     crate::access::audit::clients::start(audit, metrics, &tasks);
     crate::traffic::start(&reconciler.config, metrics, handle.archive.as_ref(), &snapshots, *clock, &tasks)
         .await;
+    // Without peers an instance cannot know what the others have forwarded.
+    if peers.is_some() || permit.is_none() {
+        let (start, started) = tokio::sync::oneshot::channel();
+        let search = crate::adoption::direct::run(
+            handle.clone(),
+            snapshots.clone(),
+            peers.clone(),
+            (*clock, tasks.clone()),
+        );
+        reconciler.search = Some(start);
+        tasks.spawn(async {
+            if started.await.is_ok() {
+                search.await;
+            }
+        });
+    }
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
     tasks.spawn(certificates::remind(handle.clone()));

@@ -60,6 +60,8 @@ pub(crate) struct Reconciler {
     /// `None`: this is the only instance.
     pub(super) fleet: Option<Box<Fleet>>,
     pub(super) checks: Checks,
+    /// Starts the search for direct clients.
+    pub(super) search: Option<tokio::sync::oneshot::Sender<()>>,
     pub(super) evictions: tables::EvictionLog,
     pub(super) span_limit: SpanLimit,
 }
@@ -113,6 +115,7 @@ impl Reconciler {
             snapshots,
             fleet: None,
             checks: Checks::default(),
+            search: None,
             evictions: tables::EvictionLog::default(),
             span_limit: SpanLimit::default(),
         };

@@ -284,6 +284,7 @@ impl Reconciler {
                 let _ = reply.send(self.logs(&chain));
             }
             Request::Copies(name, reply) => drop(reply.send(self.copied_standbys(&name))),
+            Request::Served(reply) => drop(reply.send(self.served_chains())),
             Request::PollTopics(cluster, reply) => {
                 let Some(poll) = self.cluster(&cluster).map(|of| of.refresher.poll()) else { return };
                 self.around.tasks.spawn(async move {

@@ -277,6 +277,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
     ChainStatus {
         chain: chain.clusters.clone(),
         active: active(chain),
+        direct: chain.direct_clients(now),
         pinned: chain.machine.pinned(),
         open_transactions: chain.open_transactions(&reconciler.chains, now),
         switching_to: chain.machine.parting().cloned(),

@@ -65,6 +65,7 @@ impl Reconciler {
         let standby = copier.map(|copier| copier.standby(chain.id.own_name()));
         let is_forced = matches!(command, Command::Switch { force: true, .. });
         let is_behind = !is_forced && copier.is_some_and(|copier| !copier.is_ready());
+        let direct = chain.direct_clients(self.around.clock.now());
         let look = move || {
             let mut differences = compared
                 .map(|[from, to]| {
@@ -88,6 +89,7 @@ impl Reconciler {
             unread.truncate(LISTED);
             Preview {
                 refused: false,
+                direct,
                 differences,
                 differences_total,
                 differences_in_use,

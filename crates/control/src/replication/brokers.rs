@@ -16,19 +16,19 @@ use std::{collections::BTreeMap, ops::Range, slice::from_ref};
 use tokio::time::timeout;
 
 /// How long a leader may wait for its followers: less than [`COPY_REQUEST`].
-pub(super) const ACKS_MS: i32 = 10_000;
+pub(crate) const ACKS_MS: i32 = 10_000;
 
 /// A broker answers a Fetch without any partition only for this reason (KIP-219). It then delays the next request of that connection.
-pub(super) const THROTTLED: &str = "the fetch quota of Pointsman's user is used up";
+pub(crate) const THROTTLED: &str = "the fetch quota of Pointsman's user is used up";
 const THROTTLED_ATTEMPTS: usize = 20;
 
-pub(super) struct Brokers {
-    pub(super) side: Side,
+pub(crate) struct Brokers {
+    pub(crate) side: Side,
     connections: BTreeMap<i32, Connection>,
 }
 
 impl Side {
-    pub(super) fn leader(&self, (topic, index): &Log) -> Result<i32, Fault> {
+    pub(crate) fn leader(&self, (topic, index): &Log) -> Result<i32, Fault> {
         self.cluster
             .topology
             .load()
@@ -37,18 +37,18 @@ impl Side {
     }
 
     /// −1: it is unknown.
-    pub(super) fn leader_epoch(&self, (topic, index): &Log) -> i32 {
+    pub(crate) fn leader_epoch(&self, (topic, index): &Log) -> i32 {
         let topology = self.cluster.topology.load();
         let partition = topology.topics.get(topic).zip(usize::try_from(*index).ok());
         partition.and_then(|(topic, at)| topic.partitions.get(at)).map_or(-1, |partition| partition.epoch)
     }
 
-    pub(super) fn topic_id(&self, topic: &str) -> Option<uuid::Uuid> {
+    pub(crate) fn topic_id(&self, topic: &str) -> Option<uuid::Uuid> {
         self.cluster.topology.load().topics.get(topic).map(|topic| topic.id)
     }
 
     /// The brokers that the cluster lists.
-    pub(super) fn nodes(&self) -> Vec<i32> {
+    pub(crate) fn nodes(&self) -> Vec<i32> {
         self.cluster
             .topology
             .load()
@@ -60,7 +60,7 @@ impl Side {
     }
 
     /// Gives a request its deadline.
-    pub(super) fn ask<T>(
+    pub(crate) fn ask<T>(
         &self,
         request: impl Future<Output = Result<T, CallError>>,
     ) -> impl Future<Output = Result<T, Fault>> {
@@ -74,13 +74,13 @@ impl Side {
     }
 
     /// The part of a response about one partition.
-    pub(super) fn part<T>(&self, part: Option<Result<T, CallError>>) -> Result<T, Fault> {
+    pub(crate) fn part<T>(&self, part: Option<Result<T, CallError>>) -> Result<T, Fault> {
         part.ok_or_else(|| self.transient("a response lacks the partition"))?
             .map_err(|error| self.fault(&error))
     }
 
     /// A group of either protocol; `None`: it has no members.
-    pub(super) async fn members(
+    pub(crate) async fn members(
         &self,
         coordinator: &mut Admin<'_>,
         group: &str,
@@ -102,11 +102,11 @@ impl Drop for Brokers {
 }
 
 impl Brokers {
-    pub(super) fn new(side: &Side) -> Self {
+    pub(crate) fn new(side: &Side) -> Self {
         Self { side: side.clone(), connections: BTreeMap::new() }
     }
 
-    pub(super) async fn connection(&mut self, node: i32) -> Result<(&Side, &mut Connection), Fault> {
+    pub(crate) async fn connection(&mut self, node: i32) -> Result<(&Side, &mut Connection), Fault> {
         let Self { side, connections } = self;
         let address = side
             .cluster
@@ -122,18 +122,18 @@ impl Brokers {
         Ok((side, connections.entry(node).or_insert(connection)))
     }
 
-    pub(super) async fn admin(&mut self, node: i32) -> Result<(&Side, Admin<'_>), Fault> {
+    pub(crate) async fn admin(&mut self, node: i32) -> Result<(&Side, Admin<'_>), Fault> {
         self.connection(node).await.map(|(side, connection)| (side, Admin::Broker(connection)))
     }
 
     /// With ZooKeeper only the controller changes topics. With KRaft it stands for any broker.
-    pub(super) async fn controller(&mut self) -> Result<(&Side, Admin<'_>), Fault> {
+    pub(crate) async fn controller(&mut self) -> Result<(&Side, Admin<'_>), Fault> {
         let node = self.side.cluster.topology.load().controller.or_else(|| self.side.nodes().pop());
         self.admin(node.unwrap_or(-1)).await
     }
 
     /// `None`: Pointsman's user has no right on this transactional id.
-    pub(super) async fn transaction_coordinator(
+    pub(crate) async fn transaction_coordinator(
         &mut self,
         id: &str,
     ) -> Result<Option<(&Side, Admin<'_>)>, Fault> {
@@ -143,7 +143,7 @@ impl Brokers {
     }
 
     /// The leader epoch of a partition, as its leader says now. Fails if that has another topic than the topology.
-    pub(super) async fn present_epoch(&mut self, log @ (topic, index): &Log) -> Result<i32, Fault> {
+    pub(crate) async fn present_epoch(&mut self, log @ (topic, index): &Log) -> Result<i32, Fault> {
         let (side, mut admin) = self.admin(self.side.leader(log)?).await?;
         let found = side.ask(admin.metadata(4, Some(from_ref(topic)))).await?.observation(false).topics;
         let same = found.first().filter(|found| Some(found.id) == side.topic_id(topic));
@@ -154,7 +154,7 @@ impl Brokers {
     }
 
     /// The offsets of these logs. Those with an error are left out.
-    pub(super) async fn offsets(&mut self, logs: &[Log]) -> BTreeMap<Log, Range<i64>> {
+    pub(crate) async fn offsets(&mut self, logs: &[Log]) -> BTreeMap<Log, Range<i64>> {
         let (mut led, mut found) = (BTreeMap::<i32, Vec<Log>>::new(), BTreeMap::new());
         for log in logs {
             if let Ok(leader) = self.side.leader(log) {
@@ -177,7 +177,7 @@ impl Brokers {
     }
 
     /// The batches with these offsets, with one request for each leader. Large batches and errors are left out.
-    pub(super) async fn batches_at(
+    pub(crate) async fn batches_at(
         &mut self,
         wanted: &[(Log, i64)],
         only_committed: bool,
@@ -199,12 +199,12 @@ impl Brokers {
     }
 
     /// Closes all connections. A request in flight must not reach its broker later, when clients may be writing there.
-    pub(super) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         std::mem::take(&mut self.connections).values().for_each(Connection::abandon);
     }
 
     /// For a long read, which a used-up quota must only delay.
-    pub(super) async fn read_on(
+    pub(crate) async fn read_on(
         &mut self,
         log: &Log,
         offset: i64,
@@ -220,7 +220,7 @@ impl Brokers {
     }
 
     /// Visits the batches with these offsets.
-    pub(super) async fn scan(
+    pub(crate) async fn scan(
         &mut self,
         log: &Log,
         mut offsets: Range<i64>,
@@ -238,7 +238,7 @@ impl Brokers {
     }
 
     /// Reads one partition without waiting. It returns at least one batch, if there is any.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         &mut self,
         log: &Log,
         offset: i64,

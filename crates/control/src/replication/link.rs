@@ -130,6 +130,8 @@ pub(crate) struct View {
     /// Whether a topic is to be copied.
     pub(crate) wants: Arc<dyn Fn(&str) -> bool + Send + Sync>,
     pub(crate) copy: Arc<pointsman_core::config::CopyConfig>,
+    /// With `copy.access`: the logins and principals of each cluster.
+    pub(crate) access: Arc<[(ClusterId, pointsman_core::config::ClusterAccess)]>,
     /// Bytes per second for each standby.
     pub(crate) rate: Option<NonZero<u64>>,
     pub(crate) synchronous: Option<Arc<Synchronous>>,
@@ -204,7 +206,7 @@ pub(super) struct Link {
 }
 
 impl Side {
-    pub(super) fn transient(&self, why: &str) -> Fault {
+    pub(crate) fn transient(&self, why: &str) -> Fault {
         Fault::Transient(format!("{}: {why}", self.cluster.name))
     }
 

@@ -9,6 +9,7 @@
 //! | `replay.rs` | takes open transactions along at a planned switch |
 //! | `journal/` | keeps transactions whole, and open ones alive, over a failover |
 //! | `commits.rs` | copies committed offsets |
+//! | `access/` | copies ACLs and quotas |
 //! | `coordinators.rs` | makes the standby create the logs of its coordinators |
 //! | `append_time.rs` | gives `LogAppendTime` back to a standby that takes over |
 //! | `cuts.rs` | finds logs that an unclean election has cut before their open span |
@@ -23,6 +24,7 @@
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
 
 mod aborts;
+mod access;
 mod append_time;
 mod brokers;
 mod commits;
@@ -52,11 +54,13 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use append_time::restore_append_time;
+pub(crate) use brokers::{ACKS_MS, Brokers};
 pub(crate) use journal::{Recovered, Recovery};
 pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{
     Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, Side, View, Vote,
 };
+pub(crate) use partition::Fault;
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 
@@ -96,6 +100,7 @@ impl Copier {
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(Box::pin(former::run(link.clone())));
         tasks.spawn(Box::pin(verify::audit::run(link.clone())));
+        tasks.spawn(Box::pin(access::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);

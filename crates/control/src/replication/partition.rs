@@ -88,7 +88,7 @@ pub(super) struct Order {
 
 /// Why the copy of a partition does not go on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// It should end by itself.
     Transient(String),
     /// It needs an operator, and the text says what to do.

@@ -7,6 +7,7 @@ pub mod availability;
 pub mod broker_ordinals;
 pub mod complaints;
 mod ends;
+pub mod forwarded;
 pub mod health;
 mod log_offsets;
 mod peer;

@@ -38,6 +38,7 @@ impl Config {
             .chain(replicas_without_etcd(self))
             .chain(credentials::warnings(self))
             .chain(clusters)
+            .chain(super::copied_access::warnings(self))
             .chain(super::renaming::shared_prefixes(&self.virtual_clusters))
             .chain(self.virtual_clusters.iter().flat_map(shadowed_limits))
             .chain(routes::warnings(self));
@@ -91,15 +92,9 @@ fn trusts_everybody(v: &VirtualClusterConfig) -> Option<String> {
     })
 }
 
+/// Replication needs one log, so there is nothing that its user could change.
 fn one_log(v: &VirtualClusterConfig) -> Option<String> {
-    if v.has_copier() {
-        return Some(format!(
-            "virtual_clusters.{}.positions: one_log, which replication implies, does not cover \
-             share groups, and can be turned off only with all clients stopped; see the limits in docs/guide/replication.md",
-            v.name
-        ));
-    }
-    (v.positions == Positions::OneLog).then(|| {
+    (v.positions == Positions::OneLog && !v.has_copier()).then(|| {
         format!(
             "virtual_clusters.{}.positions: one_log is not tested with Flink, does not cover share groups, \
              and after a switch it can be turned off only with all clients stopped; see the limits in docs/guide/one-log.md",

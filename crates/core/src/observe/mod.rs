@@ -4,6 +4,7 @@ pub mod availability;
 pub mod clients;
 pub(crate) mod close_reason;
 pub mod closed;
+pub mod direct;
 pub mod metrics;
 pub mod readiness;
 pub mod replication;

@@ -273,6 +273,9 @@ pub struct FurtherChainStatus {
 /// A chain.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ChainStatus {
+    /// Who uses the active cluster without Pointsman. It is missing while that is unknown, and without replication.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direct: Option<Arc<super::direct::DirectClients>>,
     /// Its clusters, in order of preference.
     pub chain: Vec<Arc<str>>,
     /// The cluster that serves.

@@ -120,6 +120,11 @@ impl ProducerIds {
         usize::try_from(term >> TERM_BITS).unwrap_or(0)
     }
 
+    /// Whether a cluster can have handed out this id.
+    pub fn is_real(id: i64) -> bool {
+        (0..=REAL).contains(&id)
+    }
+
     /// Whether the ids in batches pass as they are.
     pub fn pass(&self) -> bool {
         !self.in_mesh && (self.term == 0 || self.kept)

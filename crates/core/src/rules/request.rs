@@ -8,7 +8,7 @@ pub(crate) mod produce;
 mod producers;
 mod size;
 
-pub(crate) use producers::patch_batch;
+pub(crate) use producers::{note_forwarded, patch_batch};
 pub(crate) use size::check_entries;
 pub use size::{ScanError, check_size};
 
@@ -206,6 +206,8 @@ pub struct Scan {
     pub(crate) acks_from_end: usize,
     /// Whether one broker has answered the whole request, without any error code.
     pub(crate) has_succeeded: bool,
+    /// Whether a broker has refused one of its batches as out of order.
+    pub(crate) has_sequence_gap: bool,
 }
 
 impl Scan {
@@ -552,11 +554,11 @@ impl<'a> Scanner<'a> {
         }
         let Some(partition) = self.scan.partitions.last_mut() else { return };
         partition.note_batch(bytes);
-        if self.cx.active.producer_ids.pass() {
-            return;
-        }
         let place = self.scan.topics.get(partition.topic).map(|topic| (topic, partition.index));
-        producers::patch_batches(bytes, self.version, place, self.cx);
+        if !self.cx.active.producer_ids.pass() {
+            producers::patch_batches(bytes, self.version, place, self.cx);
+        }
+        note_forwarded(bytes, place, self.cx);
     }
 }
 

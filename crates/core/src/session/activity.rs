@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     Now,
+    cluster::forwarded::Fingerprint,
     cluster::topology::Topology,
     observe::clients::{TopicUse, Tracker},
     rules::Context,
@@ -73,6 +74,19 @@ impl Session {
             && let Some(group) = exchange.scan.keys.first()
         {
             self.activity.tracker.group(group);
+        }
+        Ok(())
+    }
+
+    /// Notes that a member and the commits of its group come through Pointsman.
+    pub(super) fn note_forwarded(&self, request: &Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        if let Some((forwarded, exchange)) =
+            cx.active.cluster.topology.forwarded.get().zip(self.exchange_of(request.id))
+            && let Some(group) = exchange.scan.keys.first()
+        {
+            forwarded.note(Fingerprint::of_commits(group));
+            forwarded
+                .note(Fingerprint::of_member(group, exchange.scan.member.as_deref().unwrap_or_default()));
         }
         Ok(())
     }

@@ -64,3 +64,5 @@ pub const SHARE_SESSION_NOT_FOUND: i16 = 122;
 pub const INVALID_SHARE_SESSION_EPOCH: i16 = 123;
 /// There is no room for another share session.
 pub const SHARE_SESSION_LIMIT_REACHED: i16 = 133;
+/// The broker lacks the batch before this one.
+pub const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;

@@ -261,6 +261,36 @@ fn after_a_switch_no_batch_overtakes_one_under_way_to_a_former_leader() {
 }
 
 #[test]
+fn a_batch_that_has_overtaken_a_refused_one_at_a_reassignment_gets_the_same_error() {
+    for (first, second) in [(6, 6), (0, 45)] {
+        let mut rig = Rig::new();
+        send(&mut rig, ONE, 10);
+        let to_former = rig.sent_one();
+        let id = rig.primary.topology.load().topics["orders"].id;
+        let mut orders = topic("orders", 0, &[to_former.node % 3 + 1, 2, 3], 60);
+        orders.id = id;
+        rig.primary.topology.merge(&observation("primary", vec![orders]), rig.now);
+        rig.tick();
+        send(&mut rig, ONE, 11);
+        let to_new = rig.sent_one();
+        assert_ne!(to_new.node, to_former.node);
+
+        for (sent, error) in [(to_new, 45), (to_former, first)] {
+            let mut answer = good(&sent);
+            for partition in
+                answer.structs_mut("Responses").flat_map(|topic| topic.structs_mut("PartitionResponses"))
+            {
+                partition.set("ErrorCode", error);
+            }
+            rig.answer(&sent, &answer);
+        }
+
+        let answers: Vec<_> = rig.replies().iter().map(|reply| errors(0, &reply.body)).collect();
+        assert_eq!(answers, [[code("orders", 0, first)], [code("orders", 0, second)]]);
+    }
+}
+
+#[test]
 fn only_the_refused_partitions_of_a_request_are_refused() {
     let mut rig = Rig::new();
     send(&mut rig, ONE, 10);

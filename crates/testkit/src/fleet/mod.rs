@@ -18,9 +18,14 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// Makes a cluster active as an operator does during faults: asks these instances in turn until one says that it is.
 pub fn switch(binary: &Path, admins: &[SocketAddr], to: &str) -> Result<(), String> {
+    switch_with(binary, admins, to, &[])
+}
+
+/// As [`switch`], with further options.
+pub fn switch_with(binary: &Path, admins: &[SocketAddr], to: &str, options: &[&str]) -> Result<(), String> {
     let mut admins = admins.iter().cycle();
     wait_for(LIMIT, || {
-        match crate::pointsman::switch(binary, *admins.next().ok_or("no instance")?, to, &[]) {
+        match crate::pointsman::switch(binary, *admins.next().ok_or("no instance")?, to, options) {
             Err(why) if !why.contains("is active already") => {
                 std::thread::sleep(Duration::from_millis(200));
                 Err(why)

@@ -66,6 +66,39 @@ impl Admin<'_> {
             .collect())
     }
 
+    /// The groups that have members, whatever their protocol. Kafka lists their states from 2.6 on.
+    pub(crate) async fn occupied_groups(&mut self) -> Result<Vec<String>, CallError> {
+        let answer = self.call(ApiKey::LIST_GROUPS, 4..=5, Struct::new()).await?;
+        let occupied =
+            answer.structs("Groups").filter(|group| !matches!(group.str("GroupState"), "Empty" | "Dead"));
+        Ok(occupied.map(|group| group.str("GroupId").into()).collect())
+    }
+
+    /// All groups, ordered by id. One of another protocol than these two has no members here.
+    pub(crate) async fn described_groups(&mut self) -> Result<Vec<Group>, CallError> {
+        let (names, mut all) =
+            (Vec::from_iter(self.groups().await?.into_iter().map(|(name, _)| name)), BTreeMap::new());
+        for some in names.chunks(500) {
+            let mut others = Vec::new();
+            for described in self.describe(Protocol::Classic, some).await? {
+                let group = match described {
+                    Err(CallError::Code {
+                        code: pointsman_core::support::error::GROUP_AUTHORIZATION_FAILED,
+                        ..
+                    }) => continue,
+                    described => described?,
+                };
+                others.extend((group.state == "Dead").then(|| group.id.clone()));
+                all.insert(group.id.clone(), group);
+            }
+            if !others.is_empty() && self.offers(ApiKey::CONSUMER_GROUP_DESCRIBE, 0..=1) {
+                let described = self.describe(Protocol::Heartbeat, &others).await?.into_iter().flatten();
+                all.extend(described.map(|group| (group.id.clone(), group)));
+            }
+        }
+        Ok(all.into_values().collect())
+    }
+
     /// Describes groups as those of one protocol.
     pub(crate) async fn describe(
         &mut self,

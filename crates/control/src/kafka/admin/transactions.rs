@@ -353,4 +353,24 @@ impl Admin<'_> {
         });
         Ok(found.map(|of| of.int("ProducerId")))
     }
+
+    /// The id, the epoch and the last sequence of each producer. Logs with an error or too many producers are left out.
+    pub(crate) async fn sequences(
+        &mut self,
+        logs: &[Log],
+        most: usize,
+    ) -> Result<BTreeMap<Log, std::collections::BTreeSet<(i64, i16, i32)>>, CallError> {
+        if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
+            return Ok(BTreeMap::new());
+        }
+        let request = Struct::new().with("Topics", by_topic(logs, "PartitionIndexes"));
+        let found = TOPICS.read(&self.send(ApiKey::DESCRIBE_PRODUCERS, 0..=0, request).await?, |partition| {
+            let state = |of: &Struct| (of.int("ProducerId"), of.i16("ProducerEpoch"), of.i32("LastSequence"));
+            // The marker of a transaction that has timed out resets the sequence.
+            let all = partition.structs("ActiveProducers").map(state).filter(|(.., sequence)| *sequence >= 0);
+            Some(std::collections::BTreeSet::from_iter(all))
+                .filter(|all| all.len() <= most && partition.i16("ErrorCode") == 0)
+        });
+        Ok(found.into_iter().filter_map(|(log, all)| Some((log, all?))).collect())
+    }
 }

@@ -32,10 +32,12 @@ impl Chain {
     /// because the step that reports a return can already fail back.
     pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor], can_store: bool, now: Now) {
         let is_replicated = self.is_replicated();
+        // A failback would cut them off.
+        let has_direct = self.direct_clients(now).is_some_and(|direct| !direct.is_empty());
         let distrusted = Vec::from_iter(
             clusters
                 .iter()
-                .filter(|cluster| self.distrusts(cluster, now))
+                .filter(|cluster| has_direct || self.distrusts(cluster, now))
                 .map(|cluster| &cluster.config.name),
         );
         let mut logs = self.one_log.as_mut().filter(|_| !is_replicated);

@@ -22,6 +22,8 @@ static CHANGES: AtomicU64 = AtomicU64::new(0);
 pub struct TopologyCell {
     /// What its clients have wanted in vain.
     pub complaints: crate::cluster::complaints::Complaints,
+    /// Only while somebody looks for direct clients.
+    pub forwarded: std::sync::OnceLock<Arc<crate::cluster::forwarded::Forwarded>>,
     revision: AtomicU64,
     /// Locked for as long as it takes to clone or to replace the `Arc`.
     current: Mutex<Arc<Topology>>,
@@ -44,6 +46,7 @@ impl TopologyCell {
         Self {
             revision: AtomicU64::new(0),
             complaints: Default::default(),
+            forwarded: Default::default(),
             current: Mutex::new(Arc::new(known)),
             doubts: Mutex::default(),
             coordinators: Mutex::new(Table::new(Usage::of(Kind::Coordinators))),

@@ -1,5 +1,6 @@
 //! The batches of a copy: see `docs/decisions/0037-replication.md`. Nothing here sends a request.
 
+mod clean;
 mod deleted;
 mod fetched;
 mod fillers;
@@ -12,6 +13,7 @@ mod run;
 mod tests;
 mod unstable;
 
+pub use clean::Original;
 pub use deleted::DeletedKeys;
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
 pub(crate) use fillers::shown_before;

@@ -5,6 +5,7 @@
 //!   0 0 0 0 1 0  0  f  the offset at which the run begins                 f: it may have fillers
 //!   0 0 0 0 1 0  1  0  the former number after a batch of late records
 //!   0 0 0 0 1 0  1  1  22 bits of a foreign tail's tag, and 34 for its offsets up to the end of the batch
+//!   0 0 0 0 1 1  0  0  the offset at which a clean copy begins
 //! ```
 //!
 //! The producer epoch is a checksum of the shift, so a batch for an outdated place is recognised.
@@ -22,6 +23,7 @@ const PLAIN: i64 = 1 << 59;
 const FILLED: i64 = PLAIN | 1 << 56;
 const LATE: i64 = PLAIN | 1 << 57;
 const FOREIGN: i64 = LATE | FILLED;
+const CLEAN: i64 = PLAIN | 1 << 58;
 const COUNT: i64 = (1 << 34) - 1;
 
 /// Adjacent batches of a copy under one producer id. Their sequence counts from the first offset, so a broker refuses a batch at a wrong
@@ -116,6 +118,16 @@ pub(super) fn foreign(batch: Vec<u8>, tag: u32, count: i64) -> Bytes {
 /// The `count` of a [`foreign`] batch with this tag.
 pub(super) fn foreign_count(header: &BatchHeader, tag: u32) -> Option<i64> {
     (header.producer_id & !COUNT == foreign_producer(tag)).then_some(header.producer_id & COUNT)
+}
+
+/// The batch at `offset` in a clean copy that begins at `base`.
+pub(super) fn clean(batch: Vec<u8>, base: i64, offset: i64) -> Bytes {
+    addressed(batch, CLEAN | base, (0, i32::try_from((offset - base) & i64::from(i32::MAX)).unwrap_or(0)))
+}
+
+/// The `base` of a [`clean`] batch.
+pub(super) fn clean_base(header: &BatchHeader) -> Option<i64> {
+    (header.producer_id & !VALUE == CLEAN).then_some(header.producer_id & VALUE)
 }
 
 pub(super) fn is_foreign(producer: i64) -> bool {

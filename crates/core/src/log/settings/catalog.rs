@@ -69,7 +69,7 @@ pub(super) fn stock(name: &str) -> Option<&'static str> {
 }
 
 /// Whether a change from `before` to `after` deletes, refuses and risks no further record.
-pub(super) fn is_harmless(name: &str, before: &str, after: &str) -> bool {
+pub fn is_harmless(name: &str, before: &str, after: &str) -> bool {
     match name {
         CLEANUP_POLICY => after.split(',').all(|policy| before.contains(policy.trim())),
         "unclean.leader.election.enable" => after == before || after == "false",

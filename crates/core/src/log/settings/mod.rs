@@ -12,7 +12,9 @@ mod refused;
 mod tests;
 mod verdict;
 
-pub use catalog::{APPEND_TIME, CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, is_vital};
+pub use catalog::{
+    APPEND_TIME, CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, is_harmless, is_vital,
+};
 pub use ledger::{Ledger, Note};
 pub use observed::{Observed, Value};
 pub use refused::Refused;

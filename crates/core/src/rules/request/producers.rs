@@ -114,6 +114,14 @@ pub(crate) fn patch_batch(
     }
 }
 
+/// Notes the fingerprint of the batch that these records begin with.
+#[inline]
+pub(crate) fn note_forwarded(records: &[u8], place: Option<(&TopicRef, i32)>, cx: &Context<'_>) {
+    if let Some((forwarded, (topic, index))) = cx.active.cluster.topology.forwarded.get().zip(place) {
+        forwarded.note_batch((topic.name.as_deref().unwrap_or_default(), index), records);
+    }
+}
+
 pub(super) fn is_producer_epoch(key: ApiKey, field: u16) -> bool {
     match key.0 {
         24 => field == add_partitions_to_txn_request::V3_AND_BELOW_PRODUCER_EPOCH,

@@ -11,7 +11,7 @@ use crate::{
     },
     session::{
         ExchangeId, Session,
-        pipeline::exchange::Exchange,
+        pipeline::exchange::{Exchange, State},
         split::{layout::Key, merge::Spots},
         stages::{Form, Hold, Request, Verdict},
     },
@@ -131,23 +131,62 @@ impl Session {
         now: Now,
     ) -> Result<(), DecodeError> {
         let Some(exchange) = self.awaited(id, seen) else { return Ok(()) };
-        let scan = &exchange.scan;
-        let body = value::decode(exchange.response()?, exchange.version, body)?;
-        let (spots, mut codes) = (Spots::new(scan), vec![None; scan.partitions.len()]);
-        for reported in body.structs("Responses") {
-            let id = Uuid::from_bytes(reported.uuid("TopicId"));
-            let key = if id.is_nil() { Key::Name(reported.str("Name").as_bytes()) } else { Key::Id(id) };
-            let Some(rank) = spots.rank(key) else { continue };
-            for partition in reported.structs("PartitionResponses") {
-                let (index, code) = (partition.i32("Index"), partition.i16("ErrorCode"));
-                let Some(number) = spots.next((rank, index), |number| codes[number].is_some()) else {
-                    continue;
-                };
-                codes[number] = Some(code);
-            }
-        }
+        let mut body = value::decode(exchange.response()?, exchange.version, body)?;
+        let codes = visit_answers(&exchange.scan, &mut body, |_, _| {});
         self.complain_of_batches(exchange, &codes);
+        if let Some(exchange) = self.exchange(id) {
+            exchange.scan.has_sequence_gap |= codes.contains(&Some(error::OUT_OF_ORDER_SEQUENCE_NUMBER));
+        }
         self.note_answers(id, codes.into_iter().enumerate().filter_map(|(at, code)| Some((at, code?))), now);
         Ok(())
     }
+
+    /// A batch can reach a new leader while the former one has yet to refuse the batch before it. A direct client sends both to the former
+    /// leader, so both get its error. After a gap librdkafka would begin a new epoch, and write its unanswered batches twice.
+    #[cold]
+    pub(crate) fn hide_overtaking(&self, done: &mut Exchange, now: Now) {
+        let (State::Ready(frame), scan, guard) = (&done.state, &done.scan, self.order_guard()) else {
+            return;
+        };
+        let Ok((correlation, mut body)) =
+            value::decode_response(ApiKey::PRODUCE.0, done.version, &frame.slice(4..))
+        else {
+            return;
+        };
+        visit_answers(scan, &mut body, |partition, answer| {
+            if let Some((batch, topic)) = partition.producer.zip(scan.topics[partition.topic].name.as_ref())
+                && answer.i16("ErrorCode") == error::OUT_OF_ORDER_SEQUENCE_NUMBER
+                && guard.has_earlier(batch, topic, partition.index, now)
+            {
+                answer.set("ErrorCode", error::NOT_LEADER_OR_FOLLOWER);
+                guard.answered(batch, topic, partition.index, error::NOT_LEADER_OR_FOLLOWER, now);
+            }
+        });
+        if let Ok(frame) = value::encode_response(ApiKey::PRODUCE.0, done.version, correlation, &body) {
+            done.state = State::Ready(frame.into());
+        }
+    }
+}
+
+/// Visits the answer to each partition of a Produce. Returns their error codes, in the order of the request.
+fn visit_answers(
+    scan: &Scan,
+    body: &mut value::Struct,
+    mut visit: impl FnMut(&PartitionRef, &mut value::Struct),
+) -> Vec<Option<i16>> {
+    let (spots, mut codes) = (Spots::new(scan), vec![None; scan.partitions.len()]);
+    for reported in body.structs_mut("Responses") {
+        let id = Uuid::from_bytes(reported.uuid("TopicId"));
+        let key = if id.is_nil() { Key::Name(reported.str("Name").as_bytes()) } else { Key::Id(id) };
+        let Some(rank) = spots.rank(key) else { continue };
+        for answer in reported.structs_mut("PartitionResponses") {
+            let Some(number) = spots.next((rank, answer.i32("Index")), |number| codes[number].is_some())
+            else {
+                continue;
+            };
+            codes[number] = Some(answer.i16("ErrorCode"));
+            visit(&scan.partitions[number], answer);
+        }
+    }
+    codes
 }

@@ -64,6 +64,7 @@ const MEMBERS: Collected = WITH_GENERATION.and(&[
     Key::SHARE_GROUP_HEARTBEAT,
     Key::STREAMS_GROUP_HEARTBEAT,
 ]);
+const OF_GROUPS: Collected = MEMBERS.and(&[Key::TXN_OFFSET_COMMIT]);
 const CONSUMERS: Collected = MEMBERS.and(&[Key::FETCH, Key::SHARE_FETCH]);
 
 impl Session {
@@ -119,6 +120,7 @@ impl Session {
         request.run(PRODUCE, |r| self.keep_batches(r))?;
         // After this the request has the cluster's identifiers, and its scan says what it is about.
         request.run(ALL, |r| self.translate(r, cx))?;
+        request.run_whole(OF_GROUPS, |r| self.note_forwarded(r, cx))?;
         request.run_whole(SHOWS_BEGINNING, |r| self.watch_beginnings::<Stop>(r))?;
         request.run(PRODUCE, |r| self.note_term(r, cx))?;
         request.run_whole(OF_BROKERS, |r| self.refuse_brokers(r, cx))?;

@@ -307,13 +307,15 @@ impl Form for Streamed<'_> {
     }
 
     /// Topic ids and producer ids are translated while they pass.
-    fn translate(&mut self, exchange: &mut Exchange, _: &Context<'_>) -> Result<(), Close> {
+    fn translate(&mut self, exchange: &mut Exchange, cx: &Context<'_>) -> Result<(), Close> {
         let scan = &mut exchange.scan;
         if scan.is_governed {
             scan.note_produced(self.len, self.records);
         }
         if let Some(partition) = scan.partitions.last_mut() {
             partition.note_batch(self.records);
+            let place = scan.topics.get(partition.topic).map(|topic| (topic, partition.index));
+            crate::rules::request::note_forwarded(self.records, place, cx);
         }
         Ok(())
     }

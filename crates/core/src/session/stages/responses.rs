@@ -65,7 +65,12 @@ impl Session {
             done.state = State::Ready(frame);
         }
         match done.rule.key {
-            ApiKey::PRODUCE => self.track_producer(done),
+            ApiKey::PRODUCE => {
+                if done.scan.has_sequence_gap {
+                    self.hide_overtaking(done, now);
+                }
+                self.track_producer(done);
+            }
             ApiKey::CONSUMER_GROUP_HEARTBEAT => {
                 self.end_reconciliation(done);
                 if self.client.quirks.changes_member_id && !self.client.is_branch {

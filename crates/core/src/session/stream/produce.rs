@@ -384,6 +384,7 @@ impl Body {
                     openings::patch_batch(input, id);
                 } else if let Some(header) = header {
                     request::patch_batch(input, &header, self.version, place, cx);
+                    request::note_forwarded(input, place, cx);
                 }
                 Some(len)
             }

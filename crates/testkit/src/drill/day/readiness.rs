@@ -14,6 +14,7 @@ pub(super) fn before(
     options: &Options,
     journal: &Journal,
 ) -> Result<(), String> {
+    stage.check_no_direct_clients()?;
     let (Event::Switch(chain) | Event::Lose(chain)) = event else { return Ok(()) };
     let verdict = |instance: &Instance| {
         let answer = instance.get("/v1/readiness").unwrap_or_default();

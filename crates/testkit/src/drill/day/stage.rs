@@ -227,7 +227,9 @@ impl<'a> Stage<'a> {
     /// No application of a day uses the active cluster directly.
     pub(super) fn check_no_direct_clients(&self) -> Result<(), String> {
         let logs: String = self.instances.iter().map(Instance::log).collect();
-        logs.lines().find(|line| line.contains("clients bypass Pointsman")).map_or(Ok(()), |line| Err(line.into()))
+        logs.lines()
+            .find(|line| line.contains("clients bypass Pointsman"))
+            .map_or(Ok(()), |line| Err(line.into()))
     }
 
     /// Ends the instances, and returns a line for each whose log fails the day.

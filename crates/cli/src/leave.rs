@@ -1,0 +1,160 @@
+//! `pointsman leave`: prepares the active cluster for direct clients, and at last removes what Pointsman has left there.
+
+use crate::{
+    args::{FinishArgs, LeaveAction, LeaveArgs},
+    error::Error,
+    http::Server,
+    replication::{accepted, await_report},
+    say,
+    status::{list, number, text},
+    switch::encoded,
+    traffic::table,
+};
+use pointsman_control::{
+    adoption::leave::finish::{Adaptation, Remains},
+    reload,
+    state::{self, State},
+};
+use pointsman_core::config::Config;
+use serde_json::{Value, json};
+use std::{
+    io::{self, IsTerminal},
+    process::ExitCode,
+};
+use tokio::runtime::Runtime;
+
+/// What to do about topics or groups in a state.
+const REMEDIES: [(&str, &str, &str); 4] = [
+    (
+        "topics",
+        "needs_copy",
+        "A topic that needs a copy: stop its applications, and run `pointsman leave --clean --topic NAME`.",
+    ),
+    (
+        "groups",
+        "running",
+        "A running group: unless it has moved already, stop it, and run `pointsman leave --group NAME`.",
+    ),
+    ("groups", "unprepared", "An unprepared group: run `pointsman leave --group NAME`."),
+    ("groups", "blocked", "A blocked group: let it read on through Pointsman, or see to its unfit topics."),
+];
+
+pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
+    if let Some(LeaveAction::Finish(args)) = &args.finish {
+        return finish(args);
+    }
+    let server = Server::new(&args.admin)?;
+    let path = format!(
+        "/v1/virtual-clusters/{}/leave",
+        encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?)
+    );
+    let order =
+        json!({ "dry_run": args.dry_run, "clean": args.clean, "topics": args.topic, "groups": args.group });
+    let id = number(&accepted(server.post(&path, &order.to_string())?)?["id"]);
+    let report = await_report(&server, &format!("{path}/{id}"), |report| {
+        format!(
+            "{} topics are checked, {} records copied",
+            list(&report["topics"]).len(),
+            report["copied_records"]
+        )
+    })?;
+    match report["error"].as_str() {
+        _ if args.json => say(&format!("{report}\n"))?,
+        Some(why) => return Err(why.replace(char::is_control, " ").into()),
+        None => say(&page(&report))?,
+    };
+    Ok(if report["state"] == "ready" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn page(report: &Value) -> String {
+    let cell = |row: &Value, column: &str| match column {
+        "offsets" if row["topic"].is_string() && row["state"] == "blocked" => None,
+        "offsets" => Some(if row["same_offsets"] == true { "same" } else { "differ" }.into()),
+        "state" => Some(text(&row[column]).replace('_', " ")),
+        "unfit_topics" => list(&row[column])
+            .iter()
+            .map(|topic| text(topic).to_owned())
+            .reduce(|all, next| all + ", " + &next),
+        _ => row[column].as_str().map(|name| name.replace(char::is_control, "?")),
+    };
+    let mut parts = vec![
+        table(
+            &report["topics"],
+            &["topic", "cluster", "state", "offsets", "fillers", "hidden", "reason"],
+            "No topics.",
+            &cell,
+        ),
+        table(
+            &report["groups"],
+            &["group", "cluster", "state", "offsets", "unfit_topics"],
+            "No groups.",
+            &cell,
+        ),
+    ];
+    let due = REMEDIES
+        .iter()
+        .filter(|(rows, state, _)| list(&report[rows]).iter().any(|row| row["state"] == *state));
+    parts.extend(due.map(|(.., remedy)| (*remedy).to_owned()));
+    parts.extend(list(&report["warnings"]).iter().map(|warning| format!("warning: {}", text(warning))));
+    parts.join("\n").trim_end().to_owned() + "\n"
+}
+
+/// Holds the state meanwhile, so that no instance runs.
+fn finish(args: &FinishArgs) -> Result<ExitCode, Error> {
+    let config = reload::check(args.config.path()?).map_err(|faults| faults.to_string())?;
+    let runtime = Runtime::new().map_err(|error| error.to_string())?;
+    let store = runtime
+        .block_on(state::open(&config))
+        .map_err(|error| format!("{error}\nAll instances must be stopped first"))?;
+    let done = match store.load() {
+        Ok(Some(state)) => runtime.block_on(Box::pin(remove(&config, &state, args))),
+        Ok(None) => Err(Error::Failed(
+            "there is no state: run this with the file and the state of an instance".into(),
+        )),
+        Err(error) => Err(error.to_string().into()),
+    };
+    store.close();
+    done
+}
+
+async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<ExitCode, Error> {
+    let mut all = Vec::new();
+    for cluster in &config.clusters {
+        let name = &cluster.name;
+        let mut remains = Remains::find(cluster, state)
+            .await
+            .map_err(|error| format!("{name}: {}; nothing was removed", error.with_api()))?;
+        for topic in &remains.topics {
+            say(&format!("{name}: delete topic {topic}\n"))?;
+        }
+        for Adaptation { topic, name: setting, value, intent, is_needed } in &mut remains.adaptations {
+            *is_needed &= !args.all_settings;
+            let action = match intent {
+                _ if *is_needed => {
+                    format!("keep {setting}={value}, without which it can delete or refuse records")
+                }
+                Some(intent) => format!("set {setting}={intent} again"),
+                None => format!("remove {setting}={value}"),
+            };
+            say(&format!("{name}: topic {topic}: {action}\n"))?;
+        }
+        all.push((name, remains));
+    }
+    all.retain(|(_, remains)| {
+        !remains.topics.is_empty() || remains.adaptations.iter().any(|adaptation| !adaptation.is_needed)
+    });
+    if !(all.is_empty() || args.yes || is_confirmed()) {
+        return Err(Error::Failed("nothing was removed: confirm with --yes".into()));
+    }
+    for (name, remains) in all {
+        remains.remove().await.map_err(|error| format!("{name}: {}; repeat the step", error.with_api()))?;
+    }
+    say("Pointsman is removed from the clusters. You can delete its state and its user.\n")
+}
+
+fn is_confirmed() -> bool {
+    io::stdin().is_terminal() && {
+        eprint!("Type yes to remove these: ");
+        io::stdin().lines().next().is_some_and(|line| line.is_ok_and(|line| line.trim() == "yes"))
+    }
+}

@@ -1,0 +1,213 @@
+//! Which samples name a direct client. One alone never does: it may be what a former instance has sent.
+
+use pointsman_core::{
+    Now,
+    cluster::forwarded::Fingerprint,
+    limits::DIRECT_LISTED,
+    observe::direct::{DirectClients, DirectGroup},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+/// Sightings that are further apart do not belong together.
+const REMEMBERED: Duration = Duration::from_secs(600);
+/// A client is named for twice its last pause, and at least so long.
+const NAMED: Duration = Duration::from_secs(15);
+/// How long a cluster may list a dead member: more than the default session, and for a static one the longest.
+const SESSION: Duration = Duration::from_secs(70);
+const STATIC_SESSION: Duration = Duration::from_secs(1_800);
+/// The baseline and two samples.
+const FIRST_VERDICT: usize = 3;
+
+/// What one round has found on the cluster.
+#[derive(Default)]
+pub(super) struct Sample {
+    /// What was written since the last round. Pointsman has forwarded it if it knows any of the fingerprints.
+    pub(super) writes: Vec<(Subject, [Fingerprint; 3])>,
+    pub(super) members: Vec<Listed>,
+    /// A broker has not answered.
+    pub(super) is_partial: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Topic(Arc<str>),
+    Commits(Arc<str>),
+}
+
+/// A member as its coordinator lists it.
+pub(super) struct Listed {
+    pub(super) print: Fingerprint,
+    pub(super) group: Arc<str>,
+    pub(super) host: String,
+    pub(super) client_id: String,
+    pub(super) is_static: bool,
+    /// It may still wait for its id.
+    pub(super) is_joining: bool,
+    /// Its group has used Pointsman at some time.
+    pub(super) is_of_known_group: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Judge {
+    rounds: usize,
+    /// Whether the last round has listed all members, and no fingerprint was lost since.
+    knows_members: bool,
+    /// The last sighting, and until when it is named.
+    writers: BTreeMap<Subject, (Now, Now)>,
+    members: BTreeMap<Fingerprint, Standing>,
+}
+
+#[derive(Clone, Copy)]
+enum Standing {
+    /// It stays so when it dies, until its session ends.
+    Forwarded,
+    /// It is direct if it is still listed after this time.
+    Unknown(Now),
+}
+
+impl Sample {
+    pub(super) fn fingerprints(&self) -> impl Iterator<Item = Fingerprint> {
+        self.writes
+            .iter()
+            .flat_map(|(_, prints)| *prints)
+            .chain(self.members.iter().map(|member| member.print))
+    }
+}
+
+impl Judge {
+    /// Fingerprints may have been lost, for example with an instance.
+    pub(super) fn note_gap(&mut self) {
+        (self.rounds, self.knows_members) = (0, false);
+    }
+
+    /// `unknown`: what no instance has forwarded. `None`: it is too early to say.
+    pub(super) fn take(
+        &mut self,
+        sample: Sample,
+        unknown: &BTreeSet<Fingerprint>,
+        now: Now,
+    ) -> Option<DirectClients> {
+        let mut groups = self.direct_members(&sample, unknown, now);
+        self.writers.retain(|_, (last, until)| now < (*last + REMEMBERED).max(*until));
+        let direct = sample
+            .writes
+            .into_iter()
+            .filter(|(_, prints)| prints.iter().all(|print| unknown.contains(print)));
+        for subject in BTreeSet::from_iter(direct.map(|(subject, _)| subject)) {
+            let until = self
+                .writers
+                .get(&subject)
+                .map_or(now, |(last, _)| now + NAMED.max(2 * now.saturating_sub(*last)));
+            self.writers.insert(subject, (now, until));
+        }
+        let mut topics = Vec::new();
+        for (subject, _) in self.writers.iter().filter(|(_, (_, until))| now < *until) {
+            match subject {
+                Subject::Topic(topic) => topics.push(topic.clone()),
+                Subject::Commits(group) => _ = groups.entry(group.clone()).or_default(),
+            }
+        }
+        self.rounds += 1;
+        (self.rounds >= FIRST_VERDICT).then(|| DirectClients {
+            topic_count: topics.len(),
+            topics: topics.into_iter().take(DIRECT_LISTED).collect(),
+            group_count: groups.len(),
+            groups: groups
+                .into_iter()
+                .take(DIRECT_LISTED)
+                .map(|(group, found)| DirectGroup { group, ..found })
+                .collect(),
+        })
+    }
+
+    fn direct_members(
+        &mut self,
+        sample: &Sample,
+        unknown: &BTreeSet<Fingerprint>,
+        now: Now,
+    ) -> BTreeMap<Arc<str>, DirectGroup> {
+        let (mut groups, mut listed) = (BTreeMap::<_, DirectGroup>::new(), BTreeMap::new());
+        for member in &sample.members {
+            let standing = match self.members.get(&member.print) {
+                _ if !unknown.contains(&member.print) => Standing::Forwarded,
+                Some(Standing::Unknown(after)) if member.is_joining => Standing::Unknown(now.max(*after)),
+                Some(known) => *known,
+                None if self.knows_members || !member.is_of_known_group => Standing::Unknown(now),
+                None => Standing::Unknown(now + if member.is_static { STATIC_SESSION } else { SESSION }),
+            };
+            listed.insert(member.print, standing);
+            if matches!(standing, Standing::Unknown(after) if now > after) {
+                let group = groups.entry(member.group.clone()).or_default();
+                group.hosts.extend((group.hosts.len() < DIRECT_LISTED).then(|| member.host.clone()));
+                group
+                    .client_ids
+                    .extend((group.client_ids.len() < DIRECT_LISTED).then(|| member.client_id.clone()));
+            }
+        }
+        (self.members, self.knows_members) = (listed, !sample.is_partial);
+        groups
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The rounds, 5 s apart, that name somebody. In `script` a `d` is unknown, an `f` was forwarded, and a `!` is unknown after a gap.
+    fn named(script: &str, sample: impl Fn(Fingerprint) -> Sample) -> String {
+        let (mut judge, print) = (Judge::default(), Fingerprint::of_producer(7));
+        let rounds = (0..).zip(script.chars()).map(|(round, step)| {
+            if step == '!' {
+                judge.note_gap();
+            }
+            let sample = if step == '.' { Sample::default() } else { sample(print) };
+            let unknown = BTreeSet::from_iter((step != 'f').then_some(print));
+            let found = judge.take(sample, &unknown, Duration::from_secs(5 * round));
+            found.map_or('?', |found| if found.is_empty() { '.' } else { 'x' })
+        });
+        rounds.collect()
+    }
+
+    fn write(print: Fingerprint) -> Sample {
+        Sample { writes: vec![(Subject::Topic("orders".into()), [print; 3]); 2], ..Sample::default() }
+    }
+
+    fn member(is_of_known_group: bool) -> impl Fn(Fingerprint) -> Sample {
+        move |print| {
+            let (group, host, client_id) = Default::default();
+            let listed = Listed {
+                print,
+                group,
+                host,
+                client_id,
+                is_static: false,
+                is_joining: false,
+                is_of_known_group,
+            };
+            Sample { members: vec![listed], ..Sample::default() }
+        }
+    }
+
+    #[test]
+    fn a_writer_is_named_from_its_second_sighting_until_it_pauses() {
+        assert_eq!(named(".ddfff", write), "??xxx.");
+        assert_eq!(named(".fdfff", write), "??....");
+        assert_eq!(named(".d....d....d", write), "??....xxxxxx");
+    }
+
+    #[test]
+    fn a_new_member_is_named_at_its_second_sighting() {
+        assert_eq!(named("..ddd.", member(true)), "??.xx.");
+        assert_eq!(named("ddd", member(false)), "??x");
+    }
+
+    #[test]
+    fn a_dead_member_is_not_named() {
+        assert!(!named(&format!("..f{}", "d".repeat(100)), member(true)).contains('x'));
+        assert_eq!(named("...!ddddddddd.", member(true)), "??.??.........");
+    }
+}

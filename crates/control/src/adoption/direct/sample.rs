@@ -1,0 +1,211 @@
+//! Reads what has changed on the active cluster since the last round: batches, producers, members and commits.
+
+use super::judge::{Listed, Sample, Subject};
+use crate::{
+    adoption::chain::ServedChain,
+    kafka::{
+        Admin, CallError, Connection, Log,
+        admin::{groups::Group, offsets::END},
+    },
+    replication::Side,
+};
+use pointsman_core::{
+    access::reserved,
+    cluster::forwarded::Fingerprint,
+    limits::{DIRECT_BYTES, DIRECT_ROUND, DIRECT_SUSPECTS, DIRECT_WINDOW},
+    log::{Stamp, copy::Fetched},
+    producers::producer_ids::ProducerIds,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
+    sync::Arc,
+};
+use tokio::{task::JoinSet, time::timeout};
+
+#[derive(Default)]
+pub(super) struct Sampler {
+    brokers: BTreeMap<i32, Broker>,
+    rounds: usize,
+}
+
+/// What one broker had in the last round.
+#[derive(Default)]
+struct Broker {
+    connection: Option<Connection>,
+    ends: BTreeMap<Log, i64>,
+    /// For partitions that grow too fast to read: each producer with its epoch and sequence.
+    producers: BTreeMap<Log, BTreeSet<(i64, i16, i32)>>,
+    /// For groups without members: the sum of their offsets without a stamp.
+    commits: BTreeMap<Arc<str>, i128>,
+}
+
+/// What a round looks at.
+struct Scope {
+    side: Side,
+    topics: BTreeSet<Arc<str>>,
+    round: usize,
+}
+
+impl Sampler {
+    pub(super) async fn sample(&mut self, chain: &ServedChain) -> Sample {
+        let topology = chain.active.cluster.topology.load();
+        let topics = topology.topics.keys().filter(|topic| (chain.serves)(topic)).cloned().collect();
+        let scope = Arc::new(Scope { side: chain.active.clone(), topics, round: self.rounds });
+        let (mut asked, mut known, mut all) = (JoinSet::new(), take(&mut self.brokers), Sample::default());
+        self.rounds += 1;
+        for node in chain.active.nodes() {
+            let (mut broker, scope) = (known.remove(&node).unwrap_or_default(), scope.clone());
+            asked.spawn(async move {
+                let sample = timeout(DIRECT_ROUND, Box::pin(broker.sample(node, &scope))).await;
+                Some((node, sample.ok()?.ok()?, broker))
+            });
+        }
+        for answer in asked.join_all().await {
+            all.is_partial |= answer.is_none();
+            let Some((node, sample, broker)) = answer else { continue };
+            self.brokers.insert(node, broker);
+            all.writes.extend(sample.writes);
+            let members = sample.members.into_iter();
+            all.members.extend(
+                members
+                    .map(|member| Listed { is_of_known_group: chain.groups.knows(&member.group), ..member }),
+            );
+        }
+        all
+    }
+}
+
+impl Scope {
+    /// A part of many things. It stays for two rounds, so that they can be compared.
+    fn window<T>(&self, mut all: Vec<T>) -> Vec<T> {
+        let first = (self.round / 2 * DIRECT_WINDOW).checked_rem(all.len()).unwrap_or(0);
+        all.rotate_left(first);
+        all.truncate(DIRECT_WINDOW);
+        all
+    }
+
+    /// A group that reads only other topics loses nothing at a switch.
+    fn concerns(&self, group: &Group) -> bool {
+        let mut read = group.members.iter().flat_map(|member| member.assignment.iter().flatten()).peekable();
+        read.peek().is_none() || read.any(|(topic, _)| self.topics.contains(topic.as_str()))
+    }
+}
+
+impl Broker {
+    async fn sample(&mut self, node: i32, scope: &Scope) -> Result<Sample, CallError> {
+        let (topology, mut sample) = (scope.side.cluster.topology.load(), Sample::default());
+        let address = topology.address(node).ok_or(CallError::Refused)?;
+        let mut connection =
+            Connection::reopen(self.connection.take(), &scope.side.dialer, address, DIRECT_ROUND).await?;
+        let led = Vec::from_iter(scope.topics.iter().filter_map(|name| topology.topics.get(name)).flat_map(
+            |topic| {
+                let led = (0..).zip(&topic.partitions).filter(move |(_, partition)| partition.leader == node);
+                led.map(|(index, _)| (topic.name.clone(), index))
+            },
+        ));
+        self.groups(&mut connection, scope, &mut sample).await?;
+        if !led.is_empty() {
+            self.writers(Admin::Broker(&mut connection), &led, scope, &mut sample).await?;
+        }
+        self.connection = Some(connection);
+        Ok(sample)
+    }
+
+    async fn writers(
+        &mut self,
+        mut admin: Admin<'_>,
+        led: &[Log],
+        scope: &Scope,
+        sample: &mut Sample,
+    ) -> Result<(), CallError> {
+        let (before, producers) = (take(&mut self.ends), take(&mut self.producers));
+        self.ends =
+            admin.poll(led, END).await?.found.into_iter().map(|(at, end)| (led[at].clone(), end)).collect();
+        let mut grown =
+            scope.window(before.into_iter().filter(|(log, end)| self.ends.get(log) > Some(end)).collect());
+        grown.sort();
+        let Ok(count @ 1..) = i32::try_from(grown.len()) else { return Ok(()) };
+        let ([each, all], mut unread) = (DIRECT_BYTES, Vec::new());
+        let mut answers = admin.fetch(&grown, [each.min(all / count), all], false).await?;
+        for (log, _) in grown {
+            let fetched = answers.remove(&log).and_then(Result::ok).map(Fetched::from).unwrap_or_default();
+            let (suspects, read) = suspects(&log, &fetched, self.ends[&log]);
+            sample.writes.extend(suspects.into_iter().map(|prints| (Subject::Topic(log.0.clone()), prints)));
+            unread.extend((read < self.ends[&log]).then_some(log));
+        }
+        self.producers = admin.sequences(&unread, DIRECT_SUSPECTS).await?;
+        for (log, present) in &self.producers {
+            let moved = present.difference(producers.get(log).unwrap_or(present));
+            sample.writes.extend(
+                moved.filter_map(|(id, ..)| Some((Subject::Topic(log.0.clone()), of_producer(*id)?))),
+            );
+        }
+        Ok(())
+    }
+
+    async fn groups(
+        &mut self,
+        connection: &mut Connection,
+        scope: &Scope,
+        sample: &mut Sample,
+    ) -> Result<(), CallError> {
+        let mut groups = Admin::Broker(connection).described_groups().await?;
+        groups.retain(|group| !reserved::is_group(&group.id) && scope.concerns(group));
+        let (empty, running): (Vec<_>, Vec<_>) =
+            groups.into_iter().partition(|group| group.members.is_empty());
+        for Group { id, state, members, .. } in running {
+            let group = Arc::<str>::from(id);
+            sample.members.extend(members.into_iter().filter(|member| !member.is_placeholder()).map(
+                |member| Listed {
+                    print: Fingerprint::of_member(&group, &member.id),
+                    group: group.clone(),
+                    host: member.host.trim_start_matches('/').into(),
+                    client_id: member.client_id,
+                    is_static: member.instance_id.is_some(),
+                    is_joining: state.ends_with("Rebalance"),
+                    is_of_known_group: false,
+                },
+            ));
+        }
+        let (before, names) =
+            (take(&mut self.commits), scope.window(empty.into_iter().map(|group| group.id.into()).collect()));
+        for (group, commits) in names.iter().zip(connection.committed_all(&names, false).await?) {
+            let Ok(mut commits) = commits else { continue };
+            commits.retain(|(topic, _), commit| {
+                scope.topics.contains(topic) && Stamp::take(&mut commit.metadata).is_none()
+            });
+            let sum = commits.values().map(|commit| i128::from(commit.offset)).sum();
+            if before.get(group).is_some_and(|before| *before < sum) {
+                sample.writes.push((Subject::Commits(group.clone()), [Fingerprint::of_commits(group); 3]));
+            }
+            self.commits.insert(group.clone(), sum);
+        }
+        Ok(())
+    }
+}
+
+/// The fingerprints of the batches before `end`, and the offset up to which they go.
+fn suspects((topic, index): &Log, fetched: &Fetched, end: i64) -> (BTreeSet<[Fingerprint; 3]>, i64) {
+    const DELETE_HORIZON: i16 = 1 << 6;
+    let (mut found, mut read) = (BTreeSet::new(), 0);
+    for batch in fetched.batches().unwrap_or_default() {
+        let header = &batch.header;
+        let is_compacted =
+            header.records_count <= header.last_offset_delta || header.attributes & DELETE_HORIZON != 0;
+        if header.base_offset >= end || found.len() >= DIRECT_SUSPECTS {
+            break;
+        } else if header.producer_id < 0 && !is_compacted {
+            found.insert(Fingerprint::of_batch((topic, *index), header, batch.bytes));
+        } else if !header.is_control() {
+            found.extend(of_producer(header.producer_id));
+        }
+        read = batch.end();
+    }
+    (found, read)
+}
+
+/// `None`: only Pointsman uses such an id.
+fn of_producer(id: i64) -> Option<[Fingerprint; 3]> {
+    ProducerIds::is_real(id).then(|| [Fingerprint::of_producer(id); 3])
+}

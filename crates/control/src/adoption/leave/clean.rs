@@ -1,0 +1,316 @@
+//! The clean copy of a topic: each unfit partition gets its records again, groups move there, and the originals are deleted.
+//!
+//! Nothing is deleted before the copy is whole and every commit is translated. After any error the step can be repeated.
+
+use super::{
+    checkpoint::{self, Checkpoint, Overrides},
+    groups,
+    report::TopicState,
+    site::{self, Site, retried},
+    topics::{self, Flaws, REORDERED},
+};
+use crate::{
+    kafka::{
+        Log,
+        admin::{
+            groups::{Commit, Commits},
+            topics::Setting,
+        },
+    },
+    replication::{ACKS_MS, Brokers, Fault, Side},
+};
+use pointsman_core::log::{
+    Deletion, Stage,
+    copy::Original,
+    settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    slice::from_ref,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::sleep;
+
+const UNLIMITED: &str = "9223372036854775807";
+/// Meanwhile the topic deletes nothing, and takes records with their timestamps. A cleaner would prefer the copy of an old value.
+const LIFTED: [(&str, &str); 7] = [
+    (CLEANUP_POLICY, "delete"),
+    (RETENTION_MS, "-1"),
+    (RETENTION_BYTES, "-1"),
+    (TIMESTAMP_TYPE, "CreateTime"),
+    ("message.timestamp.after.max.ms", UNLIMITED),
+    ("message.timestamp.before.max.ms", UNLIMITED),
+    ("message.timestamp.difference.max.ms", UNLIMITED),
+];
+/// A topic must not grow for so long before its copy begins.
+const QUIET: Duration = Duration::from_secs(2);
+
+/// The offsets of each partition's copy, with its doubled first record.
+type Copies = BTreeMap<Log, Range<i64>>;
+
+pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fault> {
+    let (unfinished, mut flaws) = (checkpoint::load(site).await?, Flaws::new());
+    let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
+    match found.state {
+        TopicState::Fit => return Ok(()),
+        TopicState::Blocked => return refuse(topic, &found.reason.unwrap_or_default()),
+        TopicState::NeedsCopy if site.chain.is_automatic => {
+            return refuse(
+                topic,
+                "a failover would serve half a copy: set `failover: { automatic: false }`, and reload",
+            );
+        }
+        TopicState::NeedsCopy => {}
+    }
+    let logs = Vec::from_iter(flaws.into_keys());
+    check_stopped(site, topic, &logs).await?;
+    let outcome = replace(site, topic, &logs).await;
+    outcome.or_else(|(Fault::Transient(why) | Fault::Lasting(why))| {
+        refuse(
+            topic,
+            &format!("{why}. Its clean copy is unfinished: repeat the step before any application starts"),
+        )
+    })
+}
+
+fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
+    Err(Fault::Lasting(format!("topic {topic}: {why}")))
+}
+
+async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[Log]) -> Result<(), Fault> {
+    stopped_groups(site, topic).await?;
+    let before = site.brokers.offsets(logs).await;
+    sleep(QUIET).await;
+    for log in logs {
+        let end = site.offsets(log).await?.end;
+        if before.get(log).is_some_and(|before| before.end < end) {
+            return refuse(topic, "a producer still writes to it: stop that first");
+        } else if retried!(site, site.brokers.read_on(log, end, true))?.stable < end {
+            return refuse(topic, "a transaction is open in it: wait until that has ended");
+        }
+    }
+    Ok(())
+}
+
+async fn stopped_groups(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<groups::Group>, Fault> {
+    let groups = groups::read(site, &BTreeSet::new(), &[topic.clone()].into()).await?;
+    match groups.iter().find(|group| group.is_running) {
+        Some(group) => {
+            Err(Fault::Lasting(format!("group {:?} reads topic {topic}: stop it first", group.name)))
+        }
+        None => Ok(groups),
+    }
+}
+
+/// Takes over the checkpoints as they are now. Returns the settings to restore, and the copies that are whole.
+async fn claim(site: &mut Site<'_>, logs: &[Log], present: &[Setting]) -> Result<(Overrides, Copies), Fault> {
+    let own = |setting: &Setting| (setting.name.clone(), setting.value.clone().filter(|_| setting.is_own));
+    let mut restore = Overrides::from_iter(present.iter().filter(|setting| is_unlifted(setting)).map(own));
+    let mut unfinished = checkpoint::load(site).await?;
+    unfinished.retain(|log, _| logs.contains(log));
+    restore.extend(unfinished.values().flat_map(|known| known.restore.clone()));
+    let copies =
+        Copies::from_iter(unfinished.into_iter().filter_map(|(log, known)| Some((log, known.copy?))));
+    let owner = site.id;
+    let claimed =
+        |log: &Log| Some(Checkpoint { owner, restore: restore.clone(), copy: copies.get(log).cloned() });
+    checkpoint::store(site, logs, claimed).await?;
+    Ok((restore, copies))
+}
+
+async fn replace(site: &mut Site<'_>, topic: &Arc<str>, logs: &[Log]) -> Result<(), Fault> {
+    let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
+    let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
+    let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
+    let (restore, mut copies) = claim(site, logs, &present).await?;
+    let due = Vec::from_iter(logs.iter().filter(|log| !copies.contains_key(*log)).cloned());
+    let lifted = LIFTED.iter().filter(|(name, _)| restore.contains_key(*name));
+    alter(site, topic, &lifted.map(|(name, value)| ((*name).into(), Some((*value).into()))).collect())
+        .await?;
+    retried!(site, check_lifted(&mut site.brokers, logs, is_unlifted))?;
+    let mut standbys = following(site, logs);
+    for standby in &mut standbys {
+        retried!(
+            site,
+            check_lifted(standby, logs, |setting| setting.name == CLEANUP_POLICY && is_unlifted(setting))
+        )?;
+    }
+    checkpoint::check_owned(site, logs).await?;
+    for log in due {
+        let copy = append(site, &log, batch_bytes).await?;
+        checkpoint::check_owned(site, logs).await?;
+        let whole = Checkpoint { owner: site.id, restore: restore.clone(), copy: Some(copy.clone()) };
+        checkpoint::store(site, from_ref(&log), |_| Some(whole.clone())).await?;
+        copies.insert(log, copy);
+    }
+    await_standbys(site, &mut standbys, &copies, |own, copy| (own.end, copy.end)).await?;
+    checkpoint::check_owned(site, logs).await?;
+    translate(site, topic, &copies).await?;
+    checkpoint::check_owned(site, logs).await?;
+    delete_originals(site, &copies).await?;
+    if !standbys.is_empty() {
+        site.chain.logs.deletions.note(topic, Deletion::Records, None);
+        await_standbys(site, &mut standbys, &copies, |own, copy| (own.start, start_of(copy))).await?;
+    }
+    checkpoint::check_owned(site, logs).await?;
+    alter(site, topic, &restore).await?;
+    tracing::info!(%topic, partitions = logs.len(), "the topic has a clean copy");
+    checkpoint::store(site, logs, |_| None).await
+}
+
+/// Behind the doubled record, if there is any.
+fn start_of(copy: &Range<i64>) -> i64 {
+    (copy.start + 1).min(copy.end)
+}
+
+fn is_unlifted(setting: &Setting) -> bool {
+    LIFTED.iter().any(|(name, value)| *name == setting.name && setting.value.as_deref() != Some(value))
+}
+
+/// As the leader of a partition has them.
+async fn settings(brokers: &mut Brokers, log: &Log) -> Result<Vec<Setting>, Fault> {
+    let (side, mut admin) = brokers.admin(brokers.side.leader(log)?).await?;
+    side.part(side.ask(admin.settings(from_ref(&log.0), None)).await?.pop().map(|(_, settings)| settings))
+}
+
+async fn check_lifted(
+    brokers: &mut Brokers,
+    logs: &[Log],
+    is_due: fn(&Setting) -> bool,
+) -> Result<(), Fault> {
+    for log in logs {
+        if let Some(setting) = settings(brokers, log).await?.into_iter().find(is_due) {
+            return Err(brokers.side.transient(&format!("the topic's {} has not changed", setting.name)));
+        }
+    }
+    Ok(())
+}
+
+async fn alter(site: &mut Site<'_>, topic: &str, overrides: &Overrides) -> Result<(), Fault> {
+    let settings = Vec::from_iter(overrides.iter().map(|(name, value)| (&**name, value.as_deref())));
+    if settings.is_empty() {
+        return Ok(());
+    }
+    retried!(site, async {
+        let (side, mut admin) = site.brokers.controller().await?;
+        side.ask(admin.alter(topic, &settings)).await
+    })
+}
+
+/// The standbys that copy these partitions. They stay fit for a switch back.
+fn following(site: &Site<'_>, logs: &[Log]) -> Vec<Brokers> {
+    let follows = |standby: &&Side| {
+        let is_copied =
+            |log| site.log(log).places(standby.id).is_some_and(|places| places.stage() == Stage::Following);
+        logs.iter().all(is_copied)
+    };
+    site.chain.standbys.iter().filter(follows).map(Brokers::new).collect()
+}
+
+/// `bounds` picks an offset of the standby, and one of the clean copy that it has to reach.
+async fn await_standbys(
+    site: &mut Site<'_>,
+    standbys: &mut [Brokers],
+    copies: &Copies,
+    bounds: fn(&Range<i64>, &Range<i64>) -> (i64, i64),
+) -> Result<(), Fault> {
+    for standby in standbys {
+        for (key, copy) in copies.iter().filter(|(_, copy)| !copy.is_empty()) {
+            let log = site.log(key);
+            retried!(site, async {
+                let (reached, needed) = bounds(&site::offsets(standby, key).await?, copy);
+                let reached = log.places(standby.side.id).map(|places| places.end(reached));
+                let is_there = reached >= Some(log.open().number(needed));
+                is_there
+                    .then_some(())
+                    .ok_or_else(|| standby.side.transient("it is behind: wait, or remove it from the chain"))
+            })?;
+        }
+    }
+    Ok(())
+}
+
+fn original(site: &Site<'_>, log: &Log, offsets: Range<i64>) -> Result<Original, Fault> {
+    Original::new(&site.log(log), offsets).ok_or_else(|| Fault::Lasting(REORDERED.into()))
+}
+
+async fn append(site: &mut Site<'_>, log: &Log, batch_bytes: usize) -> Result<Range<i64>, Fault> {
+    let mut unread = site.offsets(log).await?;
+    let (original, mut end) = (original(site, log, unread.clone())?, unread.end);
+    while let Some(from) = unread.next() {
+        let original = original.clone();
+        let (batches, next) = site
+            .read((log, from), true, move |fetched| original.pack(fetched, from, end, batch_bytes))
+            .await?;
+        for (batch, meant) in batches {
+            let offset = retried!(site, async {
+                let (side, mut admin) = site.brokers.admin(site.chain.active.leader(log)?).await?;
+                side.part(
+                    side.ask(admin.produce(&[(log.clone(), batch.clone())], ACKS_MS)).await?.remove(log),
+                )
+            })?;
+            if offset != meant.start {
+                return Err(Fault::Lasting("a producer has written to it meanwhile: stop that".into()));
+            }
+            end = meant.end;
+            site.report.send_modify(|report| report.copied_records += meant.end.abs_diff(meant.start));
+        }
+        unread.start = next;
+    }
+    Ok(unread.end..end)
+}
+
+/// A group continues behind as many copies as it has read originals. If some have vanished since the copy, it only repeats records.
+async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Result<(), Fault> {
+    let groups = stopped_groups(site, topic).await?;
+    for (log, copy) in copies {
+        let mut due = Vec::new();
+        for group in &groups {
+            let commit = group.positions.get(log).map(|position| &position.direct);
+            due.extend(
+                commit.filter(|commit| commit.offset <= copy.start).map(|commit| (&group.name, commit, 0)),
+            );
+        }
+        let start = site.offsets(log).await?.start;
+        let original = original(site, log, start..copy.start)?;
+        let mut unread = start..due.iter().map(|(_, commit, _)| commit.offset).max().unwrap_or(0);
+        while let Some(from) = unread.next() {
+            let original = original.clone();
+            let (kept, next) =
+                site.read((log, from), true, move |fetched| original.kept(fetched, from)).await?;
+            for (_, commit, read) in &mut due {
+                *read += kept.partition_point(|offset| *offset < commit.offset) as u64;
+            }
+            unread.start = next;
+        }
+        for (group, commit, read) in due {
+            let offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
+            site.commit(group, &Commits::from([(log.clone(), Commit { offset, ..commit.clone() })])).await?;
+        }
+    }
+    // A consumer without membership may have committed meanwhile, and would lose its position.
+    for group in stopped_groups(site, topic).await? {
+        if copies
+            .iter()
+            .any(|(log, copy)| group.positions.get(log).is_some_and(|at| at.direct.offset < start_of(copy)))
+        {
+            return Err(Fault::Lasting(format!("group {:?} has committed meanwhile: stop it", group.name)));
+        }
+    }
+    Ok(())
+}
+
+async fn delete_originals(site: &mut Site<'_>, copies: &Copies) -> Result<(), Fault> {
+    for (log, copy) in copies {
+        retried!(site, async {
+            if site::offsets(&mut site.brokers, log).await?.end < copy.end {
+                return Err(site.chain.active.transient("it lacks a part of the copy"));
+            }
+            let (side, mut admin) = site.brokers.admin(site.chain.active.leader(log)?).await?;
+            side.ask(admin.delete_records(log, start_of(copy), ACKS_MS)).await
+        })?;
+    }
+    Ok(())
+}

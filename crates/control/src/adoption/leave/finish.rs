@@ -1,0 +1,157 @@
+//! The last step of leaving: removes Pointsman's topics and adaptations from a cluster. No instance may run, because it would make them again.
+
+use super::checkpoint;
+use crate::{
+    kafka::{Admin, CallError, Connection},
+    live,
+    state::{State, copies},
+};
+use pointsman_core::{
+    access::reserved::{CANARY_TOPIC, COPY_GROUP},
+    config::ClusterConfig,
+    log::settings::is_harmless,
+};
+use pointsman_socket::Dialer;
+use std::{sync::Arc, time::Duration};
+use tokio::time::timeout;
+
+const DEADLINE: Duration = Duration::from_secs(30);
+/// What follows the name of a chain's topic in those of its others.
+const SUFFIXES: [&str; 5] = ["", "-instances", "-journal", "-migrations", "-switches"];
+
+/// What Pointsman has left on one cluster.
+pub struct Remains {
+    /// Its own topics.
+    pub topics: Vec<Arc<str>>,
+    /// The overrides that it has set, and no user has.
+    pub adaptations: Vec<Adaptation>,
+    controller: Connection,
+}
+
+/// A setting of a topic that differs from what its users have set.
+#[derive(Debug)]
+pub struct Adaptation {
+    /// The topic.
+    pub topic: Arc<str>,
+    /// The setting.
+    pub name: String,
+    /// Its value now.
+    pub value: String,
+    /// The override that a user has set; `None`: the cluster's default applies afterwards.
+    pub intent: Option<String>,
+    /// Without it the topic could delete or refuse records.
+    pub is_needed: bool,
+}
+
+impl Remains {
+    /// Changes nothing.
+    ///
+    /// # Errors
+    /// The cluster does not answer, or has an unfinished clean copy.
+    pub async fn find(cluster: &ClusterConfig, state: &State) -> Result<Self, CallError> {
+        let dialer = Dialer::default().of(&cluster.name);
+        dialer.set_access(cluster.name.clone(), &cluster.access);
+        let mut any = Err(CallError::Unanswered("it has no bootstrap server".into()));
+        for server in live::servers(cluster).await {
+            any = live::open(&dialer, &server, DEADLINE).await;
+            if any.is_ok() {
+                break;
+            }
+        }
+        let mut any = any?;
+        let seen = in_time(Admin::Broker(&mut any).observe(None)).await?;
+        let address =
+            |node| seen.brokers.iter().find(|(id, ..)| Some(*id) == node).map(|(_, address, _)| address);
+        let coordinator = in_time(Admin::Broker(&mut any).coordinator(COPY_GROUP)).await;
+        // A cluster without this topic has no coordinator, and no checkpoint.
+        let has_commits = seen.topics.iter().any(|topic| &*topic.name == "__consumer_offsets");
+        if let Some(coordinator) = address(if has_commits { Some(coordinator?) } else { coordinator.ok() }) {
+            let mut coordinator = live::open(&dialer, coordinator, DEADLINE).await?;
+            let commits = in_time(Admin::Broker(&mut coordinator).committed(COPY_GROUP)).await?;
+            if let Some((topic, _)) = checkpoint::parse(commits).keys().next() {
+                return Err(CallError::Unanswered(format!(
+                    "the clean copy of topic {topic} is unfinished: start Pointsman, and repeat that"
+                )));
+            }
+        }
+        let controller = match address(seen.controller) {
+            Some(controller) => live::open(&dialer, controller, DEADLINE).await?,
+            None => any,
+        };
+        let is_own = |topic: &Arc<str>| {
+            let mut suffixes =
+                state.chains.keys().filter_map(|chain| topic.strip_prefix(&*copies::topic(chain)));
+            **topic == *CANARY_TOPIC || suffixes.any(|suffix| SUFFIXES.contains(&suffix))
+        };
+        let (topics, others): (_, Vec<_>) =
+            seen.topics.iter().map(|topic| topic.name.clone()).partition(is_own);
+        let mut remains = Self { topics, adaptations: Vec::new(), controller };
+        for some in others.chunks(live::settings::AT_ONCE) {
+            remains.find_adaptations(&cluster.name, state, some).await?;
+        }
+        Ok(remains)
+    }
+
+    async fn find_adaptations(
+        &mut self,
+        cluster: &str,
+        state: &State,
+        topics: &[Arc<str>],
+    ) -> Result<(), CallError> {
+        for (topic, settings) in
+            in_time(Admin::Broker(&mut self.controller).settings_with_defaults(topics)).await?
+        {
+            let mut chains = state.chains.values().filter_map(|chain| chain.one_log.as_ref());
+            let known =
+                chains.find_map(|logs| Some((*logs.ids.get(cluster)?, logs.topics.ledger(&topic).ok()??)));
+            let Some((id, ledger)) = known else { continue };
+            for setting in settings?.into_iter().filter(|setting| setting.is_own) {
+                let Some(value) =
+                    setting.value.filter(|value| ledger.is_adapted(id, &setting.name, Some(value)))
+                else {
+                    continue;
+                };
+                let intent = ledger.intent(&setting.name).map(String::from);
+                let after = intent.as_ref().or(setting.default.as_ref());
+                // It was lowered to the number of replicas.
+                let is_needed = setting.name == "min.insync.replicas"
+                    || after.is_none_or(|after| !is_harmless(&setting.name, &value, after));
+                self.adaptations.push(Adaptation {
+                    topic: topic.clone(),
+                    name: setting.name,
+                    value,
+                    intent,
+                    is_needed,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the topics, and the adaptations that are not needed.
+    ///
+    /// # Errors
+    /// The cluster refuses, or does not answer. Some may be removed by then.
+    pub async fn remove(mut self) -> Result<(), CallError> {
+        let mut admin = Admin::Broker(&mut self.controller);
+        for Adaptation { topic, name, intent, .. } in
+            self.adaptations.iter().filter(|adaptation| !adaptation.is_needed)
+        {
+            in_time(admin.alter(topic, &[(name, intent.as_deref())])).await?;
+        }
+        for topic in &self.topics {
+            in_time(admin.delete(topic, 20_000)).await?;
+        }
+        Ok(())
+    }
+}
+
+impl std::fmt::Debug for Remains {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Remains").field(&self.topics).field(&self.adaptations).finish()
+    }
+}
+
+async fn in_time<T>(request: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
+    timeout(DEADLINE, Box::pin(request)).await.map_err(|_| CallError::late(DEADLINE))?
+}

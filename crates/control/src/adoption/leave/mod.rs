@@ -1,0 +1,120 @@
+//! `pointsman leave`: prepares the active cluster for direct clients (`docs/decisions/0058-leaving.md`).
+//!
+//! | file | task |
+//! | --- | --- |
+//! | `topics.rs` | finds fillers, hidden records, and records on other clusters |
+//! | `groups.rs` | gives stopped groups their commits in the cluster's own offsets |
+//! | `clean.rs` | replaces the records of a partition by those that clients of Pointsman get |
+//! | `checkpoint.rs` | remembers on the cluster how far that is |
+//! | `finish.rs` | removes Pointsman's topics and adaptations, when it has stopped |
+
+mod checkpoint;
+mod clean;
+pub mod finish;
+mod groups;
+pub(crate) mod report;
+mod site;
+mod topics;
+
+use super::chain::ServedChain;
+use crate::{
+    clock::Clock,
+    handle::{Handle, Request},
+    replication::Fault,
+};
+use pointsman_core::snapshot::VirtualCluster;
+use report::{Order, Report};
+use site::Site;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use tokio::{sync::watch, time::sleep};
+
+/// Time between two looks at the terms.
+const WATCHED: Duration = Duration::from_millis(100);
+
+/// Carries out a step on all chains of a virtual cluster. A switch ends it.
+pub(crate) async fn run(
+    (handle, clock): (&Handle, Clock),
+    virtual_cluster: &Arc<VirtualCluster>,
+    order: &Order,
+    report: &watch::Sender<Report>,
+) -> Result<(), String> {
+    let chains = served(handle, virtual_cluster).await;
+    if chains.len() < virtual_cluster.chains.iter().filter(|chain| !chain.clusters.is_empty()).count() {
+        return Err("a chain is switching, or has no active cluster: repeat the step".into());
+    }
+    let has_moved = |now: &ServedChain| chains.iter().any(|then| then.id == now.id && then.term != now.term);
+    let switch = async {
+        while !served(handle, virtual_cluster).await.iter().any(has_moved) {
+            sleep(WATCHED).await;
+        }
+    };
+    let work = async {
+        for chain in &chains {
+            handle.poll_topics(chain.active.cluster.name.clone()).await;
+        }
+        if let Some(topic) = order.topics.iter().find(|topic| !chains.iter().any(|chain| has(chain, topic))) {
+            return Err(format!("there is no topic {topic:?}"));
+        }
+        for chain in &chains {
+            let mut site = Site::new(chain, (handle, clock), report);
+            Box::pin(step(&mut site, order))
+                .await
+                .map_err(|(Fault::Transient(why) | Fault::Lasting(why))| why)?;
+        }
+        let is_missing = |name: &&Arc<str>| report.borrow().groups.iter().all(|found| found.group != **name);
+        order
+            .groups
+            .iter()
+            .find(is_missing)
+            .map_or(Ok(()), |group| Err(format!("group {group:?} has no commits")))
+    };
+    tokio::select! {
+        () = switch => Err("a switch has interrupted the step: switch back, and repeat it".into()),
+        result = work => result,
+    }
+}
+
+async fn served(handle: &Handle, virtual_cluster: &VirtualCluster) -> Vec<ServedChain> {
+    let mut chains = handle.ask(Request::Served).await.unwrap_or_default();
+    chains.retain(|chain| *chain.id.virtual_cluster() == *virtual_cluster.name);
+    chains
+}
+
+fn has(chain: &ServedChain, topic: &str) -> bool {
+    let exists = chain.active.topic_id(topic).is_some() || chain.logs.logs.of(topic).is_some();
+    exists && (chain.serves)(topic)
+}
+
+async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
+    let (chain, topology) = (site.chain, site.chain.active.cluster.topology.load());
+    let all = topology.topics.keys().chain(chain.logs.logs.iter().map(|(topic, _)| topic));
+    let is_wanted =
+        |topic: &&Arc<str>| has(chain, topic) && (order.topics.is_empty() || order.topics.contains(*topic));
+    let mut names = BTreeSet::from_iter(all.filter(is_wanted).cloned());
+    if chain.is_automatic {
+        site.warn("a failover or failback would leave direct clients behind: set `failover: { automatic: false }`, and reload");
+    }
+    if order.clean && !order.dry_run {
+        for topic in &names {
+            Box::pin(clean::run(site, topic)).await?;
+        }
+    }
+    if !order.groups.is_empty() {
+        let groups = groups::read(site, &order.groups, &names).await?;
+        names =
+            groups.iter().flat_map(|group| group.positions.keys()).map(|(topic, _)| topic.clone()).collect();
+    }
+    let (unfinished, mut flaws) = (checkpoint::load(site).await?, topics::Flaws::new());
+    for topic in &names {
+        let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
+        site.report.send_modify(|report| report.topics.push(found));
+    }
+    // The inspection may have taken hours.
+    for group in
+        groups::read(site, &order.groups, &names).await?.iter().filter(|group| !group.positions.is_empty())
+    {
+        let found = group.prepare(site, &flaws, order.dry_run).await?;
+        site.report.send_modify(|report| report.groups.push(found));
+    }
+    Ok(())
+}

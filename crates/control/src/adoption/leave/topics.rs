@@ -1,0 +1,110 @@
+//! What a direct reader of the active cluster finds in a topic.
+
+use super::{
+    checkpoint::Checkpoint,
+    report::{TopicReport, TopicState},
+    site::Site,
+};
+use crate::{kafka::Log, replication::Fault};
+use pointsman_core::log::{OPEN, Stage, copy::Original};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+/// For each unfit partition: the offset from which on a direct reader gets what a client of Pointsman gets.
+pub(super) type Flaws = BTreeMap<Log, i64>;
+
+pub(super) const REORDERED: &str =
+    "the cluster has its records in another order than clients get them: wait until those expire";
+
+pub(super) async fn inspect(
+    site: &mut Site<'_>,
+    topic: &Arc<str>,
+    unfinished: &BTreeMap<Log, Checkpoint>,
+    flaws: &mut Flaws,
+) -> Result<TopicReport, Fault> {
+    let active = &site.chain.active.cluster;
+    let mut report =
+        TopicReport { topic: topic.clone(), cluster: active.name.clone(), ..TopicReport::default() };
+    let present = active.topology.load().topics.get(topic).map_or(0, |topic| topic.partitions.len());
+    let count = present.max(site.chain.logs.logs.of(topic).unwrap_or_default().len());
+    let (logs, mut originals) =
+        (Vec::from_iter((0..).take(count).map(|index| (topic.clone(), index))), Vec::new());
+    report.reason = logs.iter().find_map(|log| obstacle(site, log));
+    report.reason = report
+        .reason
+        .or((present < count).then(|| "the cluster lacks the topic, or some of its partitions".into()));
+    for log in logs.iter().filter(|_| report.reason.is_none()) {
+        originals.extend(Original::new(&site.log(log), site.offsets(log).await?));
+    }
+    if originals.len() < logs.len() {
+        flaws.extend(logs.into_iter().map(|log| (log, OPEN)));
+        return Ok(TopicReport { reason: report.reason.or(Some(REORDERED.into())), ..report });
+    }
+    (report.state, report.same_offsets) =
+        (TopicState::Fit, originals.iter().all(|original| original.has_same_offsets));
+    for (log, original) in logs.into_iter().zip(originals) {
+        let (fillers, after_fillers) =
+            fillers(site, &log, original.offsets.start..original.copies_end).await?;
+        report.fillers += fillers;
+        report.hidden += original.hidden().map(|hidden| hidden.end.abs_diff(hidden.start)).sum::<u64>();
+        let mut fit_from = after_fillers.max(original.hidden().last().map(|hidden| hidden.end));
+        if unfinished.contains_key(&log) {
+            (fit_from, report.reason) = (
+                Some(OPEN),
+                Some("its clean copy is unfinished: repeat that before any application starts".into()),
+            );
+        }
+        if let Some(offset) = fit_from {
+            report.state = TopicState::NeedsCopy;
+            flaws.insert(log, offset);
+        }
+    }
+    Ok(report)
+}
+
+/// Why the active cluster may lack records of a partition.
+fn obstacle(site: &Site<'_>, key @ (topic, index): &Log) -> Option<String> {
+    let (chain, log) = (site.chain, site.log(key));
+    let is_late = |standby| {
+        matches!(log.places(standby).map(|places| places.stage()), Some(Stage::Late(_) | Stage::Foreign(_)))
+    };
+    let is_awaited =
+        |standby| !log.is_replicated() && log.end_on(standby).is_some() && !chain.logs.is_reachable(standby);
+    if let Some(standby) = chain.standbys.iter().find(|standby| is_late(standby.id) || is_awaited(standby.id))
+    {
+        let name = &standby.cluster.name;
+        return Some(format!(
+            "{name} may have late records: wait until it has rejoined, or remove it from the chain and lose them"
+        ));
+    }
+    log.spans().iter().filter(|span| span.cluster != chain.active.id).find_map(|span| {
+        let name = &chain.logs.term(span.cluster)?.cluster.name;
+        let remedy = match span.cluster.is_foreign() {
+            true => "retire the migration",
+            false => "replicate the topic and make a planned switch",
+        };
+        let has_records = span.end > span.real.max(chain.logs.start(span.cluster, topic, *index));
+        has_records.then(|| format!("older records are on {name}: {remedy}, or wait until they expire"))
+    })
+}
+
+/// The number of fillers among these offsets, and the offset after the last one.
+async fn fillers(
+    site: &mut Site<'_>,
+    log: &Log,
+    mut offsets: Range<i64>,
+) -> Result<(u64, Option<i64>), Fault> {
+    // The copy of a plain topic takes one Fetch for each run.
+    while !offsets.is_empty() {
+        match site.read((log, offsets.end - 1), false, |fetched| Ok(fetched.plain_run_start())).await? {
+            (Some(start), _) if start < offsets.end => offsets.end = start,
+            _ => break,
+        }
+    }
+    let (mut count, mut after) = (0, None);
+    while let Some(from) = offsets.next() {
+        let (found, next) = site.read((log, from), false, move |fetched| fetched.fillers(from)).await?;
+        count += found.len() as u64;
+        (after, offsets.start) = (found.last().map(|last| last + 1).or(after), next);
+    }
+    Ok((count, after))
+}
