@@ -79,3 +79,21 @@ async fn after_a_failover_the_api_and_the_console_answer_operators_act_and_the_s
         (Err(why), _) | (_, Err(why)) => skipped("the documentation site", &why),
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs npm and Chromium"]
+async fn the_console_shows_what_a_failover_left_who_bypasses_it_and_any_spans() {
+    let (bench, chromium) = match (Workbench::new(), browser::chromium()) {
+        (Ok(bench), Ok(chromium)) => (bench, chromium),
+        (Err(why), _) | (_, Err(why)) => return skipped("the console with edited answers", &why),
+    };
+    let ground = support::ground::Ground::new("    replication: asynchronous\n").await;
+    ground.proxy.until(|| {
+        let copy = &ground.proxy.status()["virtual_clusters"][0]["one_log"]["standbys"][0];
+        if copy["ready"] == true { Ok(()) } else { Err(copy.to_string()) }
+    });
+
+    let mut node = bench.command("node");
+    node.arg("test/states.js").envs(chromium).env("ADMIN_PORT", ground.proxy.admin.to_string());
+    block_in_place(|| bench.run(&mut node));
+}

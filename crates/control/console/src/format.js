@@ -14,6 +14,9 @@ export const short = (n) => (n == null ? "–" : SHORT.format(n));
 /** @param {number} n @param {string} noun */
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
 
+/** The first three of some names. @param {string[]} names @param {number} total */
+export const listed = (names, total) => names.slice(0, 3).join(", ") + (total > 3 ? ` and ${number(total - 3)} more` : "");
+
 /** @param {Figure} n */
 export function bytes(n) {
   if (n == null) return "–";

@@ -77,6 +77,25 @@ function offsets({ first, end }) {
 const describe = (range) =>
   `${offsets(range)}: ${ROLES[range.role][1]}; begins at the cluster's offset ${number(range.cluster_first)}`;
 
+/** The offsets of a lane in ascending order. Ranges that touch or overlap become one. @param {Api.OffsetRange[]} ranges */
+function joined(ranges) {
+  /** @type {Api.OffsetRange[]} */
+  const all = [];
+  for (const range of ranges.toSorted((a, b) => a.first - b.first)) {
+    const last = all.at(-1);
+    if (!last || range.first > (last.end ?? last.first)) all.push({ ...range });
+    else last.end = last.end === null || range.end === null ? null : Math.max(last.end, range.end);
+  }
+  return all;
+}
+
+/** A label for each of the last ranges. @param {Api.OffsetRange[]} ranges */
+function labels(ranges) {
+  const all = joined(ranges).map(offsets);
+  const earlier = all.length > LISTED_RANGES ? [count(all.length - LISTED_RANGES, "earlier range")] : [];
+  return [...earlier, ...all.slice(-LISTED_RANGES)].map((text) => html`<small>${text}</small>`);
+}
+
 /** A lane for each cluster. @param {Api.OffsetRange[]} ranges */
 function picture(ranges) {
   const place = scale(ranges);
@@ -91,7 +110,7 @@ function picture(ranges) {
     const last = own.slice(-LISTED_RANGES);
     return html`<span>${cluster ?? "removed"}</span>
       <svg role="img" aria-label=${last.map(describe).join(". ")}>${own.map(bar)}</svg>
-      <small>${own.length > last.length && "…, "}${last.map(offsets).join(", ")}</small>`;
+      <div>${labels(own)}</div>`;
   });
   return lanes.length ? html`<div class="lanes">${lanes}</div>` : "not polled yet";
 }

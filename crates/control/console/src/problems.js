@@ -1,6 +1,7 @@
 // What needs an operator's attention, from the status.
 
 import { chainsOf, serving } from "./chain.js";
+import { directProblems } from "./direct.js";
 import { count } from "./format.js";
 import { readinessProblems } from "./readiness.js";
 import { copyProblems, protectionProblems } from "./replication.js";
@@ -49,6 +50,7 @@ function* find(status) {
       if (!serving(of).length) yield ["bad", `No cluster serves ${of.label}`, link];
       for (const copy of of.chain.one_log?.standbys ?? []) yield* copyProblems(copy, link);
       yield* protectionProblems(of, link);
+      yield* directProblems(of);
       if (absent.total) yield ["warn", `${of.label}: ${count(absent.total, "group")} not seen since the switch`, link];
       for (const { cluster, total } of differences)
         if (total) yield ["warn", `${cluster} differs in ${count(total, "topic")}`, link];

@@ -2,6 +2,7 @@
 
 import { post } from "./api.js";
 import { Confirmation } from "./dialog.js";
+import { directSummary, directTable } from "./direct.js";
 import { count, number } from "./format.js";
 import { copyFacts } from "./replication.js";
 import { command, facts, html, loaded, name, notice, table, withControl } from "./ui.js";
@@ -47,11 +48,13 @@ function SwitchDialog({ of, status, onClose }) {
   const [targets] = useState(of.chain.chain.filter((cluster) => cluster !== of.chain.active));
   const [choice, setChoice] = useState({ to: targets.find(hasQuorum) ?? targets[0], force: false });
   const [accepted, setAccepted] = useState(false);
+  const [cutOff, setCutOff] = useState(false);
   const [reason, setReason] = useState("");
   const [answer, setAnswer] = useState(/** @type {import("./api.js").Loaded<Api.Decided> & { choice?: object }} */ ({}));
   useEffect(() => {
     let current = true;
     setAccepted(false);
+    setCutOff(false);
     setAnswer({});
     send(of, "switch", { ...choice, dry_run: true })
       .then(
@@ -62,7 +65,7 @@ function SwitchDialog({ of, status, onClose }) {
     return () => {
       current = false;
     };
-  }, [choice, hasQuorum(choice.to), Boolean(of.chain.draining)]);
+  }, [choice, hasQuorum(choice.to), Boolean(of.chain.draining), Boolean(directSummary(of.chain.direct))]);
 
   const dryRun = answer.choice === choice ? answer : {};
   const [to, preview] = [choice.to, dryRun.data?.preview];
@@ -72,11 +75,14 @@ function SwitchDialog({ of, status, onClose }) {
       ...choice,
       seen: dryRun.data?.generation,
       accept_differences: accepted,
+      cut_off_direct: cutOff || undefined,
       reason: reason.trim() || undefined,
     });
   const isBehind = dryRun.error?.details.code === "not_in_sync";
   const risk = hasQuorum(to) && of.chain.one_log?.synchronous ? "is not in sync" : "has no quorum";
-  const ready = Boolean(!outdated && preview && (accepted || !preview.refused));
+  const differs = Boolean(preview?.refused && preview.differences_in_use);
+  const direct = directSummary(preview?.direct);
+  const ready = Boolean(!outdated && preview && (accepted || !differs) && (cutOff || !direct));
   return html`<${Confirmation} title="Switch ${of.label}" confirm="Switch to ${to}" ready=${ready} act=${act} onClose=${onClose}>
     <label class="field">Move clients from ${from ?? "no cluster"} to
       <select value=${to} onChange=${withControl(({ value }) => setChoice({ to: value, force: false }))}>
@@ -86,7 +92,8 @@ function SwitchDialog({ of, status, onClose }) {
     <h3>Dry run: nothing has changed yet</h3>
     ${outdated ? notice("warn", OUTDATED) : loaded(dryRun, (decided) => decided.preview && consequences(decided.preview, to))}
     ${(choice.force || isBehind || !hasQuorum(to)) && consent(`Switch although ${to} ${risk}`, choice.force, (force) => setChoice({ to, force }))}
-    ${preview?.refused && consent("Switch although topics in use differ", accepted, setAccepted)}
+    ${direct && consent(`Cut off the direct ${direct}: they stay on ${from}`, cutOff, setCutOff)}
+    ${differs && consent("Switch although topics in use differ", accepted, setAccepted)}
     <label class="field">Reason, for the history
       <input maxlength="200" value=${reason} onInput=${withControl(({ value }) => setReason(value))} />
     </label>
@@ -115,6 +122,7 @@ function consequences(preview, to) {
   return [
     facts(figures, "stats"),
     preview.copy && copyFacts(preview.copy),
+    preview.direct && directSummary(preview.direct) && directTable(preview.direct, 5),
     unread,
     differences,
     [...behind, ...silent, ...preview.notes].map((note) => notice("warn", note)),

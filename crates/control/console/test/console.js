@@ -64,6 +64,7 @@ test("a wrong password is explained, and the right one logs in, by keyboard", as
  * @type {[string, [(string | RegExp)?, string?], string, ...(string | RegExp)[]][]} */
 const QUESTIONS = [
   ["who serves?", [], ".station", "secondary", "serving"],
+  ["what was left behind?", [], ".aftermath", "main are served by secondary", /on primary: about \d+ unread records/],
   ["why did it switch?", [], "dd", "primary lost quorum"],
   ["what is unread?", [/records on primary/], "tr", "=cmd()", "primary", /stranded40$/],
   ["which clients use old protocol versions?", ["Clients"], "tbody tr:nth-child(2)", "=cmd()", "old: Fetch v4"],

@@ -1,6 +1,8 @@
 // Connected clients with their protocol versions, and principals.
 
 import { useApi, withQuery } from "../api.js";
+import { chainsOf } from "../chain.js";
+import { directCard } from "../direct.js";
 import { count, number } from "../format.js";
 import { missing, ownerColumn, PAGE, scope, useList, whyEmpty } from "../list.js";
 import { badge, card, heading, html, link, loaded, name, some, table, twoLines } from "../ui.js";
@@ -18,6 +20,7 @@ export function Clients(page) {
   );
   return html`${heading("Clients", `Who is connected now${scope(page.status)}`)}
     <${ClientList} ...${page} />
+    ${page.status.virtual_clusters.flatMap(chainsOf).map((of) => directCard(of))}
     <${Advice} ...${page} />
     ${principals && card(page.status.fleet ? "Principals on this instance" : "Principals", principals)}`;
 }

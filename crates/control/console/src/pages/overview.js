@@ -1,8 +1,10 @@
 // The first page: problems, chains, readiness, traffic and brokers.
 
+import { aftermath } from "../aftermath.js";
 import { useApi } from "../api.js";
 import { brokerTone, chainCard, chainsOf, serving, slots } from "../chain.js";
 import { BYTES, Chart, REQUESTS } from "../chart.js";
+import { directCard, directSummary } from "../direct.js";
 import { count, duration } from "../format.js";
 import { problems } from "../problems.js";
 import { readinessCard } from "../readiness.js";
@@ -18,10 +20,17 @@ export function Overview(page) {
   const found = problems(status, data?.breakers ?? []).map(([tone, text, link]) =>
     notice(tone, link ? html`<a href=${link}>${text}</a>` : text),
   );
+  const failovers = chains.map((of) => aftermath(of, status)).filter((line) => line !== null);
+  const lines = failovers.map(
+    ([tone, served, left]) => html`<div class="notice aftermath ${tone}"><strong>${served}</strong> ${left}</div>`,
+  );
+  /** @param {import("../chain.js").NamedChain} of */
+  const cards = (of) => [chainCard(of, page), directSummary(of.chain.direct) && directCard(of, 3)];
   return html`
     ${heading("Overview", chains.length > 3 ? count(chains.length, "chain") : served.join(" · "))}
-    <div class="problems" role="status">${found.length ? found : notice("good", "No problems found")}</div>
-    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map((of) => chainCard(of, page)), readinessCard(owner, status), traffic(owner, live)])}
+    ${lines}
+    <div class="problems" role="status">${found.length || failovers.some(([tone]) => tone === "warn") ? found : notice("good", "No problems found")}</div>
+    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map(cards), readinessCard(owner, status), traffic(owner, live)])}
     <div class="columns">${status.clusters.map(cluster)}</div>
     <div class="columns">${status.virtual_clusters.map((owner) => card(`Slots of ${owner.name}`, slots(owner)))}</div>`;
 }
