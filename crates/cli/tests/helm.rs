@@ -96,10 +96,7 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
             "kind: NetworkPolicy",
         ];
         assert_eq!(of_fleet.map(|words| manifests.contains(words)), [example == "fleet"; 7], "{example}");
-        // One log always has a warning.
-        let warnings = ["warning", "warning: virtual_clusters.main.positions: one_log"]
-            .map(|words| summary.matches(words).count());
-        assert_eq!(warnings, [usize::from(example == "fleet"); 2], "{example}: {summary}");
+        assert!(!summary.contains("warning"), "{example}: {summary}");
         assert!(summary.contains("metrics and probes on [::]:9902"), "{example}: {summary}");
     }
     if let Some(schemas) = schemas {

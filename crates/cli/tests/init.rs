@@ -1,7 +1,13 @@
 //! `pointsman init` against clusters of the sandbox.
 
+mod properties;
+mod recommended;
+
 use crate::support::{BINARY, Scratch, ground, spawn};
-use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
+use pointsman_sandbox::{
+    Cluster, ClusterSpec,
+    client::{ClientConfig, Consumer, ConsumerConfig, Reset},
+};
 use pointsman_testkit::{
     etcd::etcd_or_skip,
     kafka::{self, free_ports},
@@ -126,7 +132,7 @@ async fn a_refusal_names_its_cause_and_leaves_the_directory_as_it_was() {
         (&b, "", "--properties"),
         (&b, "--properties missing", "missing: it cannot be read"),
         (&b, "--properties good --secondary-properties wrong", "refuses the PLAIN credentials"),
-        (&b, "--properties jks", "keytool"),
+        (&b, "--properties jks", "`security.protocol`"),
         (&a, "--properties good", "name two clusters"),
         (&b, "--properties good -o old.yaml", "old.yaml exists already"),
         (&b, "--properties good -o link.yaml", "password.secret exists already"),
@@ -170,6 +176,22 @@ async fn swapped_clusters_and_those_of_another_pointsman_give_a_warning() {
     assert_eq!(warnings(desk.init([&b, &a], "-o swapped.yaml", 0)), [true, false]);
     b.create_topic("__pointsman-shop", 1, 1, &[]).expect("a topic");
     assert_eq!(warnings(desk.init([&a, &b], "-o second.yaml", 0)), [false, true]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn it_says_what_a_failover_means_for_direct_clients_and_names_their_groups() {
+    let (desk, a, b) = (Desk::new(), ground::start("a").await, ground::start("b").await);
+    let idle = desk.init([&a, &b], "-o idle.yaml", 0);
+    let client = || ClientConfig::new([a.addresses()[0].to_string()]);
+    let mut config = ConsumerConfig::new(client(), "billing", ground::TOPIC);
+    config.reset = Reset::Earliest;
+    let mut consumer = Consumer::start(config);
+    ground::read(&mut consumer, &ground::produce(client(), "record", 3).await).await;
+
+    let printed = desk.init([&a, &b], "", 0);
+
+    assert!(idle.contains("failover: { automatic: false }") && !idle.contains("with members"), "{idle}");
+    assert!(printed.contains("groups with members on the primary now: billing\n"), "{printed}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

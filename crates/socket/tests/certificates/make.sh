@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the files in this directory with OpenSSL 3.0, faketime and keytool. They protect nothing. Every password is "secret".
+# Makes the files in this directory with OpenSSL 3.0, faketime and keytool. They protect nothing. Every store has the password "secret".
 set -eu
 cd "$(dirname "$0")"
 rm -f ./*.pem ./*.key ./*.der ./*.p12 ./*.jks
@@ -49,6 +49,8 @@ bundle -out open.p12 -passout pass: -keypbe NONE -certpbe NONE -nomac
 keytool -genkeypair -keyalg EC -dname CN=localhost -startdate 2020/01/01 -validity 36500 -keystore keytool.p12 -storepass secret
 keytool -importcert -noprompt -file ca.pem -keystore trust.p12 -storepass secret
 keytool -importcert -noprompt -file ca.pem -keystore trust.jks -storetype JKS -storepass secret
+LC_ALL=C.UTF-8 keytool -importkeystore -srckeystore openssl.p12 -srcstorepass secret -srcalias own \
+    -destkeystore keystore.jks -deststoretype JKS -deststorepass secret -destkeypass 'sécret€'
 cp openssl.p12 two.p12
 keytool -genkeypair -keyalg EC -dname CN=other -startdate 2020/01/01 -validity 36500 -keystore two.p12 -storepass secret
 rm ca.key
