@@ -1,6 +1,7 @@
 //! The tests of the binary. They are one program, so they are linked once, and run side by side while they wait.
 
 mod admin;
+mod adoption;
 mod authorization;
 mod bad_input;
 mod check_live;
@@ -36,6 +37,7 @@ mod real_kafka;
 mod released;
 mod replication;
 mod reset;
+mod rights;
 mod rollout;
 mod secrets;
 mod security;

@@ -1,5 +1,6 @@
 //! The binary between real clients and real Apache Kafka. Skipped, and counted, where there is no Java.
 
+mod access;
 mod copy;
 mod day;
 mod replication;
@@ -32,7 +33,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// Acknowledgements that are looked for in a log: five of each partition.
 const LAST: usize = 30;
 /// Brokers are heavy: one test at a time.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+pub(crate) static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// Runs a drill on this build, if Kafka is there and `tools` finds what else it needs.
 fn drill_or_skip<T>(

@@ -3,7 +3,11 @@
 use pointsman_testkit::{cache, process::run, skip::skipped};
 use std::process::Command;
 
-const FILES: [&str; 2] = ["clients/python/members_librdkafka.py", "clients/python/driver_spark.py"];
+const FILES: [&str; 3] = [
+    "clients/python/members_librdkafka.py",
+    "clients/python/driver_spark.py",
+    "../cli/tests/adoption/applications.py",
+];
 const PACKAGES: [&str; 3] = ["ruff==0.17.8", "mypy==2.5.0", "confluent-kafka==2.16.1"];
 const CHECKS: [(&str, &str); 2] = [
     ("ruff", "check --no-cache --select E,F,B,ANN --line-length 130"),
