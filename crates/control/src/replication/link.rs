@@ -76,6 +76,7 @@ type LookUp = dyn Fn(&[Arc<str>]) + Send + Sync;
 
 /// What a copier gets from its chain.
 pub(crate) struct Around {
+    /// Never call the link while this is borrowed: a second borrow behind a waiting sender blocks both for ever.
     pub(crate) view: watch::Receiver<View>,
     pub(crate) ask: Box<dyn Fn(Request) + Send + Sync>,
     /// False for good once the permit of this instance has had a gap.

@@ -447,6 +447,7 @@ fn ends(tails: &BTreeMap<Log, Tail>) -> impl Iterator<Item = (Log, i64)> {
 fn is_gone(link: &Link, log @ (topic, index): &Log, tail: &Tail) -> bool {
     let is_other =
         link.topic_ids(topic).is_some_and(|ids| ids != tail.ids()) || !tail.is_of(link.log(log).open());
+    let is_excepted = link.is_excepted(topic);
     let view = link.around.view.borrow();
-    is_other || link.is_excepted(topic) || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
+    is_other || is_excepted || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
 }
