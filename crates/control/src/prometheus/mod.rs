@@ -30,7 +30,7 @@ use samples::{
     virtuals,
 };
 use std::sync::{Arc, atomic::Ordering};
-use text::Page;
+use text::{Page, count, flag, number};
 
 /// The counters of every virtual cluster, by name.
 pub type AllMetrics = Vec<(Arc<str>, Arc<VirtualClusterMetrics>)>;
@@ -583,20 +583,6 @@ pub const FAMILIES: &[Family] = &[
     family("process_resident_memory_bytes", "gauge", "Memory in use.", process::resident),
     family("process_start_time_seconds", "gauge", "When the process started.", process::started),
 ];
-
-/// Prometheus rounds values above 2^53.
-#[allow(clippy::cast_precision_loss)]
-fn number(value: u64) -> f64 {
-    value as f64
-}
-
-fn count(value: usize) -> f64 {
-    number(u64::try_from(value).unwrap_or(u64::MAX))
-}
-
-fn flag(value: bool) -> f64 {
-    f64::from(u8::from(value))
-}
 
 #[cfg(test)]
 mod tests;

@@ -35,7 +35,8 @@ impl Reconciler {
                     .into(),
                 groups: chain.handover.groups.clone(),
                 serves: Box::new(move |topic| !replication.ignores(topic) && served.has(topic)),
-                is_automatic: chain.rules.automatic && !standbys.is_empty(),
+                is_automatic: (chain.rules.automatic || chain.machine.may_fail_back())
+                    && !standbys.is_empty(),
                 direct: (chain.wants_copies() && self.config.readiness.enabled).then(|| chain.direct.clone()),
                 active,
                 standbys,

@@ -65,7 +65,10 @@ impl Reconciler {
         let standby = copier.map(|copier| copier.standby(chain.id.own_name()));
         let is_forced = matches!(command, Command::Switch { force: true, .. });
         let is_behind = !is_forced && copier.is_some_and(|copier| !copier.is_ready());
-        let direct = chain.direct_clients(self.around.clock.now());
+        // Nobody is cut off from a lost cluster.
+        let is_up =
+            chain.machine.active().and_then(find).is_some_and(|active| active.health.verdict().quorum());
+        let direct = chain.direct_clients(self.around.clock.now()).filter(|_| is_up);
         let look = move || {
             let mut differences = compared
                 .map(|[from, to]| {

@@ -34,6 +34,11 @@ impl Machine {
         (self.standing(decided) == Standing::Quorum).then(|| decided.clone())
     }
 
+    /// Whether a failback can leave the active cluster at some time. `automatic: false` does not prevent one.
+    pub fn may_fail_back(&self) -> bool {
+        self.rules.failback == Failback::Automatic && !self.pinned && self.active() != self.chain.first()
+    }
+
     /// Where a failover from this cluster would go.
     pub fn fallback(&self, from: &Arc<str>) -> Option<&Arc<str>> {
         self.chain

@@ -12,7 +12,7 @@ pub const FORWARDED_WORDS: usize = 1 << 16;
 pub const DIRECT_BYTES: [i32; 2] = [256 << 10, 8 << 20];
 /// Partitions of one broker that a round looks at, and groups without members.
 pub const DIRECT_WINDOW: usize = 500;
-/// Batches and producers of one partition that a round looks at: at most 16 MB for each broker.
+/// Batches and producers of one partition that a round looks at: 250,000 of all brokers, or a question of 6 MB to the peers.
 pub const DIRECT_SUSPECTS: usize = 500;
 /// Longest list of topics, groups or hosts.
 pub const DIRECT_LISTED: usize = 50;

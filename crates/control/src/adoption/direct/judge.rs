@@ -19,6 +19,8 @@ const NAMED: Duration = Duration::from_secs(15);
 /// How long a cluster may list a dead member: more than the default session, and for a static one the longest.
 const SESSION: Duration = Duration::from_secs(70);
 const STATIC_SESSION: Duration = Duration::from_secs(1_800);
+/// While a broker does not answer, unlisted members are kept up to this number: about 4 MB.
+const KEPT_MEMBERS: usize = 100_000;
 /// The baseline and two samples.
 const FIRST_VERDICT: usize = 3;
 
@@ -67,14 +69,21 @@ enum Standing {
     Forwarded,
     /// It is direct if it is still listed after this time.
     Unknown(Now),
+    Direct,
 }
 
 impl Sample {
     pub(super) fn fingerprints(&self) -> impl Iterator<Item = Fingerprint> {
-        self.writes
-            .iter()
-            .flat_map(|(_, prints)| *prints)
-            .chain(self.members.iter().map(|member| member.print))
+        self.writes.iter().flat_map(|(_, prints)| *prints).chain(
+            self.members.iter().flat_map(|member| member.group_prints().into_iter().chain([member.print])),
+        )
+    }
+}
+
+impl Listed {
+    /// Those of a first join, and of any request of its group.
+    fn group_prints(&self) -> [Fingerprint; 2] {
+        [Fingerprint::of_member(&self.group, ""), Fingerprint::of_commits(&self.group)]
     }
 }
 
@@ -84,7 +93,7 @@ impl Judge {
         (self.rounds, self.knows_members) = (0, false);
     }
 
-    /// `unknown`: what no instance has forwarded. `None`: it is too early to say.
+    /// `unknown`: what no instance has forwarded. `None`: that cannot be said yet.
     pub(super) fn take(
         &mut self,
         sample: Sample,
@@ -101,7 +110,7 @@ impl Judge {
             let until = self
                 .writers
                 .get(&subject)
-                .map_or(now, |(last, _)| now + NAMED.max(2 * now.saturating_sub(*last)));
+                .map_or(now, |(last, until)| (now + NAMED.max(2 * now.saturating_sub(*last))).max(*until));
             self.writers.insert(subject, (now, until));
         }
         let mut topics = Vec::new();
@@ -112,15 +121,19 @@ impl Judge {
             }
         }
         self.rounds += 1;
-        (self.rounds >= FIRST_VERDICT).then(|| DirectClients {
-            topic_count: topics.len(),
-            topics: topics.into_iter().take(DIRECT_LISTED).collect(),
-            group_count: groups.len(),
-            groups: groups
-                .into_iter()
-                .take(DIRECT_LISTED)
-                .map(|(group, found)| DirectGroup { group, ..found })
-                .collect(),
+        let is_sure = self.knows_members
+            && !self.members.values().any(|standing| matches!(standing, Standing::Unknown(_)));
+        (self.rounds >= FIRST_VERDICT && (is_sure || topics.len() + groups.len() > 0)).then(|| {
+            DirectClients {
+                topic_count: topics.len(),
+                topics: topics.into_iter().take(DIRECT_LISTED).collect(),
+                group_count: groups.len(),
+                groups: groups
+                    .into_iter()
+                    .take(DIRECT_LISTED)
+                    .map(|(group, found)| DirectGroup { group, ..found })
+                    .collect(),
+            }
         })
     }
 
@@ -132,15 +145,21 @@ impl Judge {
     ) -> BTreeMap<Arc<str>, DirectGroup> {
         let (mut groups, mut listed) = (BTreeMap::<_, DirectGroup>::new(), BTreeMap::new());
         for member in &sample.members {
+            let [has_joined, has_run] = member.group_prints().map(|print| !unknown.contains(&print));
+            // A client of Pointsman can die before it has used its id, or while no fingerprints are kept.
+            let may_be_dead = has_joined || (!self.knows_members && (has_run || member.is_of_known_group));
             let standing = match self.members.get(&member.print) {
                 _ if !unknown.contains(&member.print) => Standing::Forwarded,
                 Some(Standing::Unknown(after)) if member.is_joining => Standing::Unknown(now.max(*after)),
+                Some(Standing::Unknown(after)) if now > *after => Standing::Direct,
                 Some(known) => *known,
-                None if self.knows_members || !member.is_of_known_group => Standing::Unknown(now),
-                None => Standing::Unknown(now + if member.is_static { STATIC_SESSION } else { SESSION }),
+                None if may_be_dead => {
+                    Standing::Unknown(now + if member.is_static { STATIC_SESSION } else { SESSION })
+                }
+                None => Standing::Unknown(now),
             };
             listed.insert(member.print, standing);
-            if matches!(standing, Standing::Unknown(after) if now > after) {
+            if matches!(standing, Standing::Direct) {
                 let group = groups.entry(member.group.clone()).or_default();
                 group.hosts.extend((group.hosts.len() < DIRECT_LISTED).then(|| member.host.clone()));
                 group
@@ -148,7 +167,11 @@ impl Judge {
                     .extend((group.client_ids.len() < DIRECT_LISTED).then(|| member.client_id.clone()));
             }
         }
-        (self.members, self.knows_members) = (listed, !sample.is_partial);
+        self.knows_members = !sample.is_partial;
+        if self.knows_members || self.members.len() > KEPT_MEMBERS {
+            self.members.clear();
+        }
+        self.members.append(&mut listed);
         groups
     }
 }
@@ -157,15 +180,20 @@ impl Judge {
 mod tests {
     use super::*;
 
-    /// The rounds, 5 s apart, that name somebody. In `script` a `d` is unknown, an `f` was forwarded, and a `!` is unknown after a gap.
+    /// The rounds, 5 s apart, that name somebody. In `script` a `d` is unknown, an `f` was forwarded, a `p` has no answer,
+    /// and a `!` is unknown after a gap.
     fn named(script: &str, sample: impl Fn(Fingerprint) -> Sample) -> String {
         let (mut judge, print) = (Judge::default(), Fingerprint::of_producer(7));
         let rounds = (0..).zip(script.chars()).map(|(round, step)| {
             if step == '!' {
                 judge.note_gap();
             }
-            let sample = if step == '.' { Sample::default() } else { sample(print) };
-            let unknown = BTreeSet::from_iter((step != 'f').then_some(print));
+            let sample = if ".p".contains(step) {
+                Sample { is_partial: step == 'p', ..Sample::default() }
+            } else {
+                sample(print)
+            };
+            let unknown = BTreeSet::from_iter(sample.fingerprints().filter(|_| step != 'f'));
             let found = judge.take(sample, &unknown, Duration::from_secs(5 * round));
             found.map_or('?', |found| if found.is_empty() { '.' } else { 'x' })
         });
@@ -201,13 +229,13 @@ mod tests {
 
     #[test]
     fn a_new_member_is_named_at_its_second_sighting() {
-        assert_eq!(named("..ddd.", member(true)), "??.xx.");
+        assert_eq!(named("..ddpd.", member(true)), "???x?x.");
         assert_eq!(named("ddd", member(false)), "??x");
     }
 
     #[test]
     fn a_dead_member_is_not_named() {
         assert!(!named(&format!("..f{}", "d".repeat(100)), member(true)).contains('x'));
-        assert_eq!(named("...!ddddddddd.", member(true)), "??.??.........");
+        assert_eq!(named("...!ddddddddd.", member(true)), "??.??????????.");
     }
 }

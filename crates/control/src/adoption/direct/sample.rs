@@ -3,6 +3,7 @@
 use super::judge::{Listed, Sample, Subject};
 use crate::{
     adoption::chain::ServedChain,
+    clock::Clock,
     kafka::{
         Admin, CallError, Connection, Log,
         admin::{groups::Group, offsets::END},
@@ -11,8 +12,8 @@ use crate::{
 };
 use pointsman_core::{
     access::reserved,
-    cluster::forwarded::Fingerprint,
-    limits::{DIRECT_BYTES, DIRECT_ROUND, DIRECT_SUSPECTS, DIRECT_WINDOW},
+    cluster::{forwarded::Fingerprint, topology::is_cluster_local},
+    limits::{DIRECT_BYTES, DIRECT_ROUND, DIRECT_SUSPECTS, DIRECT_WINDOW, FORWARDED_KEPT},
     log::{Stamp, copy::Fetched},
     producers::producer_ids::ProducerIds,
 };
@@ -34,6 +35,8 @@ pub(super) struct Sampler {
 struct Broker {
     connection: Option<Connection>,
     ends: BTreeMap<Log, i64>,
+    /// Those that had grown since the round before.
+    growing: BTreeSet<Log>,
     /// For partitions that grow too fast to read: each producer with its epoch and sequence.
     producers: BTreeMap<Log, BTreeSet<(i64, i16, i32)>>,
     /// For groups without members: the sum of their offsets without a stamp.
@@ -45,13 +48,18 @@ struct Scope {
     side: Side,
     topics: BTreeSet<Arc<str>>,
     round: usize,
+    /// Otherwise the cluster may have other tenants.
+    has_all_topics: bool,
 }
 
 impl Sampler {
     pub(super) async fn sample(&mut self, chain: &ServedChain) -> Sample {
         let topology = chain.active.cluster.topology.load();
         let topics = topology.topics.keys().filter(|topic| (chain.serves)(topic)).cloned().collect();
-        let scope = Arc::new(Scope { side: chain.active.clone(), topics, round: self.rounds });
+        let has_all_topics =
+            topology.topics.keys().all(|topic| (chain.serves)(topic) || is_cluster_local(topic));
+        let scope =
+            Arc::new(Scope { side: chain.active.clone(), topics, has_all_topics, round: self.rounds });
         let (mut asked, mut known, mut all) = (JoinSet::new(), take(&mut self.brokers), Sample::default());
         self.rounds += 1;
         for node in chain.active.nodes() {
@@ -65,7 +73,12 @@ impl Sampler {
             all.is_partial |= answer.is_none();
             let Some((node, sample, broker)) = answer else { continue };
             self.brokers.insert(node, broker);
-            all.writes.extend(sample.writes);
+            all.writes.extend(
+                sample
+                    .writes
+                    .into_iter()
+                    .take(DIRECT_SUSPECTS * DIRECT_WINDOW / topology.brokers.len().max(1)),
+            );
             let members = sample.members.into_iter();
             all.members.extend(
                 members
@@ -87,8 +100,10 @@ impl Scope {
 
     /// A group that reads only other topics loses nothing at a switch.
     fn concerns(&self, group: &Group) -> bool {
-        let mut read = group.members.iter().flat_map(|member| member.assignment.iter().flatten()).peekable();
-        read.peek().is_none() || read.any(|(topic, _)| self.topics.contains(topic.as_str()))
+        let mut read = group.members.iter().flat_map(|member| member.assignment.iter().flatten());
+        group.members.is_empty()
+            || self.has_all_topics
+            || read.any(|(topic, _)| self.topics.contains(topic.as_str()))
     }
 }
 
@@ -122,15 +137,20 @@ impl Broker {
         let (before, producers) = (take(&mut self.ends), take(&mut self.producers));
         self.ends =
             admin.poll(led, END).await?.found.into_iter().map(|(at, end)| (led[at].clone(), end)).collect();
-        let mut grown =
-            scope.window(before.into_iter().filter(|(log, end)| self.ends.get(log) > Some(end)).collect());
+        let grown = Vec::from_iter(before.into_iter().filter(|(log, end)| self.ends.get(log) > Some(end)));
+        let growing =
+            std::mem::replace(&mut self.growing, grown.iter().map(|(log, _)| log.clone()).collect());
+        let mut grown = scope.window(grown);
         grown.sort();
         let Ok(count @ 1..) = i32::try_from(grown.len()) else { return Ok(()) };
         let ([each, all], mut unread) = (DIRECT_BYTES, Vec::new());
         let mut answers = admin.fetch(&grown, [each.min(all / count), all], false).await?;
         for (log, _) in grown {
             let fetched = answers.remove(&log).and_then(Result::ok).map(Fetched::from).unwrap_or_default();
-            let (suspects, read) = suspects(&log, &fetched, self.ends[&log]);
+            // A high watermark that has stood still releases batches whose fingerprints have expired.
+            let since_ms = (!growing.contains(&log))
+                .then(|| i128::from(Clock::unix_ms()) - i128::from(FORWARDED_KEPT.as_secs()) * 500);
+            let (suspects, read) = suspects(&log, &fetched, self.ends[&log], since_ms);
             sample.writes.extend(suspects.into_iter().map(|prints| (Subject::Topic(log.0.clone()), prints)));
             unread.extend((read < self.ends[&log]).then_some(log));
         }
@@ -185,8 +205,13 @@ impl Broker {
     }
 }
 
-/// The fingerprints of the batches before `end`, and the offset up to which they go.
-fn suspects((topic, index): &Log, fetched: &Fetched, end: i64) -> (BTreeSet<[Fingerprint; 3]>, i64) {
+/// The fingerprints of the batches before `end` and from a time on, and the offset up to which they go.
+fn suspects(
+    (topic, index): &Log,
+    fetched: &Fetched,
+    end: i64,
+    since_ms: Option<i128>,
+) -> (BTreeSet<[Fingerprint; 3]>, i64) {
     const DELETE_HORIZON: i16 = 1 << 6;
     let (mut found, mut read) = (BTreeSet::new(), 0);
     for batch in fetched.batches().unwrap_or_default() {
@@ -195,12 +220,16 @@ fn suspects((topic, index): &Log, fetched: &Fetched, end: i64) -> (BTreeSet<[Fin
             header.records_count <= header.last_offset_delta || header.attributes & DELETE_HORIZON != 0;
         if header.base_offset >= end || found.len() >= DIRECT_SUSPECTS {
             break;
-        } else if header.producer_id < 0 && !is_compacted {
+        }
+        read = batch.end();
+        if Some(batch.timestamp().into()) < since_ms {
+            continue;
+        }
+        if header.producer_id < 0 && !is_compacted {
             found.insert(Fingerprint::of_batch((topic, *index), header, batch.bytes));
         } else if !header.is_control() {
             found.extend(of_producer(header.producer_id));
         }
-        read = batch.end();
     }
     (found, read)
 }

@@ -59,7 +59,7 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fau
         TopicState::NeedsCopy if site.chain.is_automatic => {
             return refuse(
                 topic,
-                "a failover would serve half a copy: set `failover: { automatic: false }`, and reload",
+                "a failover would serve half a copy: set `failover: { automatic: false, failback: manual }`, and reload",
             );
         }
         TopicState::NeedsCopy => {}

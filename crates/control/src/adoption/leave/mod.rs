@@ -92,7 +92,7 @@ async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
         |topic: &&Arc<str>| has(chain, topic) && (order.topics.is_empty() || order.topics.contains(*topic));
     let mut names = BTreeSet::from_iter(all.filter(is_wanted).cloned());
     if chain.is_automatic {
-        site.warn("a failover or failback would leave direct clients behind: set `failover: { automatic: false }`, and reload");
+        site.warn("a failover or failback would leave direct clients behind: set `failover: { automatic: false, failback: manual }`, and reload");
     }
     if order.clean && !order.dry_run {
         for topic in &names {

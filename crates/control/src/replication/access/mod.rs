@@ -3,8 +3,6 @@
 //! Each turn reads both clusters, and changes nothing unless all reads succeed. `plan.rs` decides.
 
 mod plan;
-#[cfg(test)]
-mod tests;
 
 use super::{
     brokers::Brokers,
@@ -158,3 +156,6 @@ async fn read(brokers: &mut Brokers) -> Result<Rules, Fault> {
 fn failure((Fault::Transient(why) | Fault::Lasting(why)): Fault) -> String {
     format!("ACLs or quotas are not copied: {why}")
 }
+
+#[cfg(test)]
+mod tests;

@@ -68,6 +68,8 @@ pub(super) enum Reason {
     PossibleBroker,
     #[error("they would allow too much while other differences stay")]
     Widens,
+    #[error("they belong to a denial that is not copied, so the active cluster may never have got them")]
+    NeverCopied,
 }
 
 /// `own`: Pointsman's principal on the standby.
@@ -79,15 +81,21 @@ pub(super) fn plan<'a>(
 ) -> Plan<'a> {
     let local = local.with_brokers(active.acls.iter().chain(&standby.acls).flatten());
     let is_copied = |entry: &Entry| !local.0.contains(&entry.principal);
+    // An administrator's ACLs and those for everybody may be all that a cluster has before its first copy.
+    let admins =
+        BTreeSet::from_iter(allowed_on_cluster(active.acls.iter().flatten(), All).chain([EVERYBODY]));
+    let is_of_application = |entry: &Entry| is_copied(entry) && !admins.contains(entry.principal.as_str());
     let seen = Seen {
-        acls: seen.acls || active.acls.iter().flatten().any(is_copied),
+        acls: seen.acls || active.acls.iter().flatten().any(is_of_application),
         quotas: seen.quotas || !local.quota_differences(&active.quotas, &[]).is_empty(),
     };
     let (guard, mut plan) = (Guard::new([active, standby], own, seen), Plan { seen, ..Plan::default() });
     if let Some((wanted, found)) = active.acls.as_ref().zip(standby.acls.as_ref()) {
         let created = local.only_in(wanted, found).into_iter().map(|entry| (Action::Create, entry));
         let deleted = local.only_in(found, wanted).into_iter().map(|entry| (Action::Delete, entry));
-        let changes = plan.admit(created.chain(deleted), &guard);
+        let local_denials =
+            wanted.difference(found).filter(|entry| !is_copied(entry) && entry.permission == Deny);
+        let changes = plan.admit(created.chain(deleted), local_denials.collect(), &guard);
         plan.acls = ordered(changes, &guard);
     } else {
         for entry in active.acls.iter().chain(&standby.acls).flatten().filter(|entry| is_copied(entry)) {
@@ -107,16 +115,26 @@ pub(super) fn plan<'a>(
 type Change<'a> = (Action, &'a Entry);
 
 impl<'a> Plan<'a> {
-    /// Returns the changes that are safe, and withholds the others.
-    fn admit(&mut self, changes: impl Iterator<Item = Change<'a>>, guard: &Guard<'_>) -> Vec<Change<'a>> {
+    /// Returns the changes that are safe, and withholds the others. `missed`: denials that the standby does not get.
+    fn admit(
+        &mut self,
+        changes: impl Iterator<Item = Change<'a>>,
+        mut missed: Vec<&'a Entry>,
+        guard: &Guard<'_>,
+    ) -> Vec<Change<'a>> {
         let (narrowing, widening): (Vec<_>, Vec<_>) = changes.partition(|change| narrows(*change));
-        let (mut admitted, mut missed) = (Vec::new(), Vec::<&Entry>::new());
+        let kept =
+            widening.iter().filter(|change| change.0 == Action::Delete && guard.check_acl(**change).is_err());
+        let (mut admitted, kept_denials) = (Vec::new(), Vec::from_iter(kept.map(|(_, entry)| *entry)));
         for change @ (_, entry) in narrowing.into_iter().chain(widening) {
             // A new allow needs the denials that limit it, and a denial stays as long as the allows that it limits.
             let is_counterpart = |other: &&Entry| {
                 (entry.permission == Deny || other.permission == Deny) && overlap(entry, other)
             };
-            match guard.check_acl(change) {
+            // Before a switch this allow was withheld because of such a denial, so no other cluster has it.
+            let was_withheld = (change.0, entry.permission) == (Action::Delete, Allow)
+                && kept_denials.iter().any(is_counterpart);
+            match guard.check_acl(change).and(if was_withheld { Err(Reason::NeverCopied) } else { Ok(()) }) {
                 Ok(()) if narrows(change) || !missed.iter().any(is_counterpart) => admitted.push(change),
                 Ok(()) => self.withhold(Reason::Widens, acl_text(entry)),
                 Err(reason) => {
@@ -162,7 +180,8 @@ fn ordered<'a>(changes: Vec<Change<'a>>, guard: &Guard<'_>) -> Vec<(Action, Vec<
 struct Guard<'a> {
     /// What the standby allows Pointsman by name.
     own_acls: Vec<&'a Entry>,
-    own_quota: Option<&'a Quota>,
+    /// Pointsman's on the active cluster, and on the standby.
+    own_quotas: [Option<&'a Quota>; 2],
     /// Otherwise the brokers may know Pointsman under another name, whose ACLs would be deleted.
     is_confirmed: bool,
     possible_brokers: BTreeSet<&'a str>,
@@ -180,7 +199,8 @@ impl<'a> Guard<'a> {
             is_confirmed: standby.acls.is_none()
                 || own_acls.iter().any(|entry| entry.resource == Resource::Cluster && entry.says_of(Alter)),
             own_acls,
-            own_quota: standby.quotas.iter().find(|quota| quota.entity == entity),
+            own_quotas: [active, standby]
+                .map(|rules| rules.quotas.iter().find(|quota| quota.entity == entity)),
             possible_brokers: allowed_on_cluster(active.acls.iter().flatten().chain(found()), All).collect(),
             active_has_authorizer: active.acls.is_some(),
             seen,
@@ -216,10 +236,12 @@ impl<'a> Guard<'a> {
         QuotaDifference { entity, key, wanted, .. }: &QuotaDifference,
     ) -> Result<(), Reason> {
         let client = entity.get("client-id").and_then(Option::as_deref);
-        // The quota of a user comes before all defaults.
+        // The quota of a user comes before all defaults. What was withheld from the active cluster is not removed here.
         let limits_copier = user(entity).is_none()
             && client.is_none_or(|client| client == CLIENT)
-            && self.own_quota.is_none_or(|own| !own.values.contains_key(key));
+            && self.own_quotas[usize::from(wanted.is_some())..]
+                .iter()
+                .any(|own| own.is_none_or(|own| !own.values.contains_key(key)));
         match wanted {
             _ if !self.is_confirmed => Err(Reason::UnknownPrincipal),
             None if !self.active_has_authorizer => Err(Reason::NoAuthorizer),

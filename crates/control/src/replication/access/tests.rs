@@ -153,3 +153,23 @@ fn a_default_quota_is_copied_only_if_pointsman_has_its_own() {
     assert_eq!(outcome(&active, &rules(&[OWN], &[])), (0, vec![Reason::AffectsPointsman]));
     assert_eq!(outcome(&active, &rules(&[OWN], &[Some("own")])), (1, vec![]));
 }
+
+#[test]
+fn what_the_active_cluster_has_never_got_is_not_deleted_after_a_switch() {
+    let admin = "allow admin All cluster kafka-cluster";
+    assert_eq!(
+        outcome(&rules(&[admin], &[]), &rules(&[OWN, admin, COMMON], &[])),
+        (0, vec![Reason::EmptySource])
+    );
+    let former = rules(&[OWN, COMMON, "deny * Read topic ab", "allow alice Read topic a*"], &[]);
+    assert_eq!(
+        outcome(&rules(&[COMMON], &[]), &former),
+        (0, vec![Reason::AffectsPointsman, Reason::NeverCopied])
+    );
+}
+
+#[test]
+fn the_denial_of_a_local_principal_holds_back_an_allow_for_everybody() {
+    let active = rules(&["allow * Read topic *", "deny other Read topic a"], &[]);
+    assert_eq!(outcome(&active, &rules(&[OWN], &[])), (0, vec![Reason::Widens]));
+}
