@@ -91,7 +91,7 @@ async fn begin(
             catch_panic(leave::run((&api.handle, api.console.clock), &virtual_cluster, &order, &report))
                 .await;
         report.send_modify(|report| {
-            report.end(&order, result.unwrap_or_else(|| Err("internal error: see the log".into())))
+            report.end(&order, result.unwrap_or_else(|| Err("internal error: see the log".into())));
         });
     }));
     response

@@ -146,7 +146,7 @@ impl Comparison<'_> {
                 }
             }
             (Some(_), None) => {
-                self.note("the standby has no authorizer", [(EVERYBODY.into(), to.to_string())])
+                self.note("the standby has no authorizer", [(EVERYBODY.into(), to.to_string())]);
             }
             (None, Some(_)) if matters(self.scope, self.clients) => {
                 self.note("only the standby has an authorizer", [(EVERYBODY.into(), to.to_string())]);

@@ -81,7 +81,7 @@ impl Forwarded {
     pub fn note_batch(&self, place: (&str, i32), records: &[u8]) {
         match BatchHeader::parse(records) {
             Some(header) if header.producer_id >= 0 => {
-                self.note(Fingerprint::of_producer(header.producer_id))
+                self.note(Fingerprint::of_producer(header.producer_id));
             }
             Some(header) => {
                 Fingerprint::of_batch(place, &header, records)[..2]

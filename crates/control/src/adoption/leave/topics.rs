@@ -6,7 +6,7 @@ use super::{
     site::Site,
 };
 use crate::{kafka::Log, replication::Fault};
-use pointsman_core::log::{OPEN, Stage, copy::Original};
+use pointsman_core::log::{OPEN, Places, Stage, copy::Original};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 /// For each unfit partition: the offset from which on a direct reader gets what a client of Pointsman gets.
@@ -64,9 +64,8 @@ pub(super) async fn inspect(
 /// Why the active cluster may lack records of a partition.
 fn obstacle(site: &Site<'_>, key @ (topic, index): &Log) -> Option<String> {
     let (chain, log) = (site.chain, site.log(key));
-    let is_late = |standby| {
-        matches!(log.places(standby).map(|places| places.stage()), Some(Stage::Late(_) | Stage::Foreign(_)))
-    };
+    let is_late =
+        |standby| matches!(log.places(standby).map(Places::stage), Some(Stage::Late(_) | Stage::Foreign(_)));
     let is_awaited =
         |standby| !log.is_replicated() && log.end_on(standby).is_some() && !chain.logs.is_reachable(standby);
     if let Some(standby) = chain.standbys.iter().find(|standby| is_late(standby.id) || is_awaited(standby.id))
