@@ -466,7 +466,7 @@ fn going_without_a_state_is_said_in_the_file_and_warned_of() {
 }
 
 #[test]
-fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning_but_those_that_it_names() {
+fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning() {
     let blocks = yaml_blocks(include_str!("../../../../docs/guide/quick-start.md"));
     assert!(blocks.len() >= 4, "{blocks:?}");
     for file in blocks {
@@ -478,10 +478,7 @@ fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning_but_those_th
             security.tls.is_some() && security.sasl.is_some() && security.authorization.rules().is_some(),
             "{file}"
         );
-        assert!(
-            matches!(&warnings[..], [only] if only.contains("positions: one_log")),
-            "{warnings:?}\n{file}"
-        );
+        assert!(warnings.is_empty(), "{warnings:?}\n{file}");
         assert!(matches!(&config.state, StateConfig::Etcd(etcd) if etcd.fleet.is_some()), "{file}");
     }
 }

@@ -233,7 +233,8 @@ fn values_of_unknown_keys_and_credentials_in_addresses_are_never_quoted() {
     let expected = [
         "2:8: clusters.p.regoin: unknown key `regoin`; did you mean `region`?",
         "2:20: clusters.p.password: unknown key `password`; \
-         the keys here are `bootstrap_servers`, `region`, `health`, `health_listeners`, `tls`, `sasl`, `credentials`, `spare_connections` and `produce`",
+         the keys here are `bootstrap_servers`, `region`, `health`, `health_listeners`, `tls`, `sasl`, `credentials`, `principal`, \
+         `local_principals`, `spare_connections` and `produce`",
         "2:59: clusters.p.bootstrap_servers[0]: expected host:port, e.g. kafka-1:9092, \
          found the text `…@kafka:9092`; write host:port",
     ];

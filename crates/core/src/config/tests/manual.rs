@@ -40,6 +40,10 @@ fn files(example: &str) -> Vec<String> {
         format!("{clusters}{example}{}", main("", &[])),
         format!("{clusters}{}", main(&keys, &[])),
         format!("{clusters}{}", main(&keys, &secure)),
+        format!(
+            "{clusters}{}",
+            main(&format!("    chain: [primary, secondary]\n{keys}"), &["replication: asynchronous"])
+        ),
     ]
 }
 
