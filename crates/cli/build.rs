@@ -1,6 +1,6 @@
 //! The version that `pointsman --version` prints: with the commit where that can be known, in builds for release.
 //!
-//! A debug build has none: it would be linked anew after every commit. Optimized builds also get two linker scripts.
+//! A debug build has none: it would be linked anew after every commit.
 
 use std::{env, fs, path::Path};
 
@@ -21,21 +21,6 @@ fn main() {
     let commit = commit
         .map_or(String::new(), |commit| format!(" ({})", commit.chars().take(SHOWN).collect::<String>()));
     println!("cargo::rustc-env=POINTSMAN_VERSION={version}{commit}");
-    if env::var("OPT_LEVEL").as_deref() == Ok("3") && has_default_linker() {
-        // A function goes where it matches first.
-        for script in ["layout.ld", "resident.ld"] {
-            println!("cargo::rerun-if-changed={script}");
-            println!("cargo::rustc-link-arg-bins=-T{}", root.join("crates/cli").join(script).display());
-        }
-    }
-}
-
-/// Whether the linker is GNU ld or LLD. Others, such as mold, do not read linker scripts.
-fn has_default_linker() -> bool {
-    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
-    env::var("CARGO_CFG_TARGET_OS").as_deref() == Ok("linux")
-        && env::var_os("RUSTC_LINKER").is_none()
-        && !flags.contains("link")
 }
 
 /// The commit of an archive, or of the repository in this directory. Git itself need not be installed.

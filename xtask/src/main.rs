@@ -8,10 +8,8 @@ mod deb;
 mod fuzz;
 mod installed;
 mod instructions;
-mod layout;
 mod messages;
 mod release;
-mod resident;
 mod tables;
 mod testkit;
 mod tidy;
@@ -30,11 +28,9 @@ Tasks:
   fuzz             Hostile bytes by seed; --help lists targets and options
   installed        Install this checkout as users do, and run the demo outside of the checkout
   instructions [OLD [NEW]] [--profile NAME]  Instructions per request of the session; compares two commits, or OLD with the working tree
-  layout BINARY PROFILE...  Write the linker script that keeps hot functions together, from files of perf record
   matrix           Real clients through Pointsman; --help lists clients and options
   messages [--check]  Write the snapshot of all messages, or list those that differ from it
   release          Build the binary that is shipped, guided by a profile
-  resident BINARY PROFILE...  Write the linker script that keeps running functions together, from files of Callgrind
   simulate         Pointsman, brokers and clients on a virtual clock, by seed; --help lists options
   tables [--check] Write the tables of Kafka's messages, or say whether they are stale
   test [FILTER]... Run the tests with such names, of any part; their output stays in target/ci
@@ -59,11 +55,9 @@ fn main() -> ExitCode {
         "fuzz" => fuzz::run(rest),
         "installed" => installed::run(rest),
         "instructions" => instructions::run(rest),
-        "layout" => layout::run(rest),
         "matrix" => testkit::matrix(rest),
         "messages" => messages::run(rest),
         "release" => release::run(rest),
-        "resident" => resident::run(rest),
         "simulate" => testkit::simulate(rest),
         "tables" => tables::run(rest),
         "test" => ci::run_tests(rest),

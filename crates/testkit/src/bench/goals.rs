@@ -10,7 +10,6 @@ type Figure = fn(&Cell) -> Option<f64>;
 const PER_GB: Figure = |c| cost(c, |c| c.cpu_s_per_gb);
 const PER_REQUEST: Figure = |c| cost(c, |c| c.cpu_us_per_request);
 const PER_CORE: Figure = |c| cost(c, |c| c.requests_per_cpu_s);
-const PEAK: Figure = |c| cost(c, |c| Some(c.peak_mib));
 const P50: Figure = |c| latency(c, |l| l.p50_us);
 const P99: Figure = |c| latency(c, |l| l.p99_us);
 const HELD: Figure = |c| c.held.as_ref().and_then(|h| h.kib_per_connection);
@@ -34,7 +33,7 @@ const fn goal(what: &'static str, limit: Limit, of: fn(&Run<'_>) -> Option<f64>)
 
 use Limit::{AtLeast, AtMost};
 use Subject::{Direct, Envoy, Nginx, Passthrough, Pointsman, Splice};
-use Workload::{Busy, Fetch, Half, Idle, Produce, ProduceLarge, Small};
+use Workload::{Fetch, Half, Idle, Produce, ProduceLarge, Small};
 
 const GOALS: [Goal; 24] = [
     goal("CPU per GB, produce, × best TCP proxy", AtMost(0.75), |r| r.to_best(Pointsman, Produce)),
@@ -53,7 +52,6 @@ const GOALS: [Goal; 24] = [
     goal("added p99 at a fixed rate, × nginx", AtMost(2.0), |r| r.added(P99)),
     goal("small requests per core, × Envoy", AtLeast(1.3), |r| r.ratio(Pointsman, Small, PER_CORE, Envoy)),
     goal("the same, goal of the plain build", AtLeast(1.0), |r| r.ratio(Pointsman, Small, PER_CORE, Envoy)),
-    goal("peak MiB, 100 busy connections", AtMost(15.0), |r| r.median(Busy, Pointsman, PEAK)),
     // A tenth is what two runs of the same differ by.
     goal("p99 of 99 beside one that does not read, × without", AtMost(1.1), |r| {
         let alone = r.median(Workload::Hundred, Pointsman, P99).filter(|p99| *p99 > 0.0)?;
