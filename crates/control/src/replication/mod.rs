@@ -232,10 +232,11 @@ impl Copier {
         let link = self.0.clone();
         async move {
             let end = link.now() + patience;
-            let replayed = match &producers {
-                Some(producers) => Box::pin(replay::run(&link, producers, patience)).await?,
-                None => None,
-            };
+            let mut replayed = None;
+            if let Some(producers) = &producers {
+                drop(timeout(patience / 4, Box::pin(replay::confirm_commits(&link, producers))).await);
+                replayed = Box::pin(replay::run(&link, producers, end.saturating_sub(link.now()))).await?;
+            }
             if replayed.is_none() {
                 listing::caught_up(link.clone(), end.saturating_sub(link.now()), &Default::default()).await?;
             }

@@ -79,6 +79,19 @@ pub(super) async fn run(
     })
 }
 
+/// Asks the source about the commits whose answers were lost. Their producers would be fenced when they resend them after the switch.
+///
+/// A coordinator that does not answer leaves them in doubt, and does not cancel the switch.
+pub(super) async fn confirm_commits(link: &Link, Producers { commits, ids, .. }: &Producers) {
+    let mut source = Brokers::new(&link.source);
+    for open in commits.holders.in_doubt(*ids, link.now()) {
+        match source::committed_epoch(&mut source, &open).await {
+            Ok(Some(epoch)) => commits.confirm(&open, *ids, epoch, link.now()),
+            outcome => tracing::debug!(transactional_id = ?open.name, ?outcome, "a commit stays in doubt"),
+        }
+    }
+}
+
 async fn replay(
     link: &Arc<Link>,
     source: &mut Brokers,

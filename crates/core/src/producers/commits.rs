@@ -12,13 +12,15 @@ use crate::{
     Now,
     fleet::lockstep::{Outlet, Replica, Scope},
     producers::{
-        holders::{Holders, Identity},
+        holders::{Holders, Identity, OpenTransaction},
         pending::PendingOffsets,
+        producer_ids::ProducerIds,
     },
 };
 use std::{
     collections::{HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 /// Most commits in doubt; beyond that the oldest is forgotten. Each takes 8 bytes, and a producer has one at a time.
@@ -114,6 +116,24 @@ impl Commits {
             self.settled(producer.id);
         }
         self.holders.ended(producer);
+    }
+
+    /// The coordinator of a term shows a transaction [in doubt](Holders::in_doubt) as committed, and its producer with this epoch.
+    /// So another cluster can answer the resent commit.
+    pub fn confirm(&self, open: &OpenTransaction, ids: ProducerIds, epoch: i16, now: Now) {
+        let (real, former_epoch) = open.alias.producer;
+        let mut next = open.client;
+        if epoch != former_epoch {
+            // Version 2 gives a renewed producer another id, which its resent commit does not name.
+            if ids.given(real) != Some(next.id) {
+                return;
+            }
+            next.epoch = epoch;
+        }
+        self.ended(open.client);
+        let timeout = Duration::from_millis(self.timeout(&open.name).unsigned_abs().into());
+        self.holders.holds(&open.name, next, timeout, now);
+        self.holders.note_commit(next, ids.term(), open.client.epoch);
     }
 
     /// Whether a commit that the active cluster cannot take may be the retry of one that a former cluster has carried out.

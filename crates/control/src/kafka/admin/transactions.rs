@@ -121,13 +121,34 @@ impl Admin<'_> {
         id: &str,
         producer: (i64, i16),
     ) -> Result<Option<Ongoing>, CallError> {
+        let found = self.describe_transaction(id, producer.0, &["Ongoing"]).await?;
+        Ok(found.filter(|found| found.i16("ProducerEpoch") == producer.1).as_ref().map(ongoing))
+    }
+
+    /// The epoch of a producer if its last transaction is committed. Version 2 of the protocol raises it by one.
+    pub(crate) async fn committed_epoch(
+        &mut self,
+        id: &str,
+        producer: (i64, i16),
+    ) -> Result<Option<i16>, CallError> {
+        let found = self.describe_transaction(id, producer.0, &["PrepareCommit", "CompleteCommit"]).await?;
+        let epochs = producer.1..=producer.1.saturating_add(1);
+        Ok(found.map(|found| found.i16("ProducerEpoch")).filter(|epoch| epochs.contains(epoch)))
+    }
+
+    /// `None`: the transactional id has another producer id, or another state.
+    async fn describe_transaction(
+        &mut self,
+        id: &str,
+        producer: i64,
+        states: &[&str],
+    ) -> Result<Option<Struct>, CallError> {
         let request = Struct::new().with("TransactionalIds", strings(&[id]));
         let described = self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
         let same = described.structs("TransactionStates").find(|found| {
-            found.str("TransactionState") == "Ongoing"
-                && (found.int("ProducerId"), found.i16("ProducerEpoch")) == producer
+            states.contains(&found.str("TransactionState")) && found.int("ProducerId") == producer
         });
-        Ok(same.map(ongoing))
+        Ok(same.cloned())
     }
 
     /// Whether [`Ongoing`] shows group offsets. A coordinator leaves out the topics that the user may not describe.

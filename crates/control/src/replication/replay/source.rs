@@ -109,6 +109,17 @@ async fn describe(source: &mut Brokers, open: &OpenTransaction) -> Result<Option
     side.ask(coordinator.ongoing(&open.name, open.alias.producer)).await
 }
 
+/// `None`: it is not committed.
+pub(super) async fn committed_epoch(
+    source: &mut Brokers,
+    open: &OpenTransaction,
+) -> Result<Option<i16>, Fault> {
+    let Some((side, mut coordinator)) = source.transaction_coordinator(&open.name).await? else {
+        return Ok(None);
+    };
+    side.ask(coordinator.committed_epoch(&open.name, open.alias.producer)).await
+}
+
 fn is_copied(link: &Link, log: &Log) -> bool {
     (link.view().wants)(&log.0)
         && link.partitions().get(log).is_none_or(|partition| partition.need().is_none())

@@ -32,9 +32,19 @@ pub struct OpenTransaction {
 impl Holders {
     /// The open transactions of a term, without those whose commit may have reached the coordinator.
     pub fn resumable(&self, ids: ProducerIds, now: Now) -> Vec<OpenTransaction> {
+        self.open_transactions(ids, false, now)
+    }
+
+    /// The others: no instance has seen the answer to their commit.
+    pub fn in_doubt(&self, ids: ProducerIds, now: Now) -> Vec<OpenTransaction> {
+        self.open_transactions(ids, true, now)
+    }
+
+    fn open_transactions(&self, ids: ProducerIds, is_committing: bool, now: Now) -> Vec<OpenTransaction> {
         let (table, term) = (self.table(), ids.term());
         let open = table.producers.iter().filter(|(_, holder)| {
-            holder.open.is_some_and(|open| open.term == term && now < open.until) && !holder.is_committing
+            holder.open.is_some_and(|open| open.term == term && now < open.until)
+                && holder.is_committing == is_committing
         });
         let mut all = Vec::from_iter(open.filter(|_| !table.is_partial()).map(|(id, holder)| {
             let client = Identity { id: *id, epoch: holder.epoch };
