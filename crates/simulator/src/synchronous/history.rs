@@ -107,10 +107,6 @@ impl History {
                 _ => {}
             }
         }
-        // Plain commits are for the topic that has lost its protection.
-        let noticed = told.faults.iter().filter(|fault| {
-            !(told.has_waited && fault.starts_with("Consumer") && fault.contains("has gone back"))
-        });
-        faults.into_iter().chain(noticed.cloned()).collect()
+        faults.into_iter().chain(told.faults.clone()).collect()
     }
 }

@@ -257,7 +257,7 @@ impl Turn<'_> {
             };
             unsettled.extend((is_needed && !is_settled).then(|| log.0.clone()));
             // Errands copy these, each after the records of its transaction.
-            let has_errands = || link.awaits(&log.0) && link.is_awaited();
+            let has_errands = || link.is_awaited() && link.awaits_commits(log);
             let is_urgent = || {
                 let is_ahead = self.plan.position(log, link.target.id, found)
                     > self.plan.position(log, link.source.id, present);

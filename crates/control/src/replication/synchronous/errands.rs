@@ -214,7 +214,7 @@ impl Runner {
             let plan = Plan::new(link, &group);
             for (log, noted) in logs {
                 let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
-                let Some(present) = present.filter(|_| !link.is_excepted(&log.0)) else { continue };
+                let Some(present) = present.filter(|_| link.awaits_commits(&log)) else { continue };
                 if let Some(commit) = self.change(&plan, &log, [noted.unwrap_or(present), present], found)? {
                     changed.entry(group.clone()).or_default().insert(log, commit);
                 }

@@ -1,7 +1,10 @@
 //! Takes topics without a usable copy out of sync before answers wait for them in vain, and takes them back in.
 
 use super::{Standby, until};
-use crate::replication::link::{Fault, Link, Vote};
+use crate::{
+    kafka::Log,
+    replication::link::{Fault, Link, Vote},
+};
 use pointsman_core::{
     Now,
     log::{
@@ -20,12 +23,7 @@ const TRIAL: Duration = Duration::from_secs(3);
 impl Link {
     /// Whether answers about a synchronous topic leave without the standby.
     pub(in crate::replication) fn is_excepted(&self, topic: &str) -> bool {
-        self.around
-            .view
-            .borrow()
-            .synchronous
-            .as_ref()
-            .is_some_and(|present| present.unprotected.get(topic) == Some(&false))
+        self.around.view.borrow().synchronous.as_ref().is_some_and(|present| present.is_excepted(topic))
     }
 
     /// Whether they do, or have done since it last caught up.
@@ -41,6 +39,14 @@ impl Link {
     /// Whether a topic is synchronous, and not excepted.
     pub(in crate::replication) fn awaits(&self, topic: &str) -> bool {
         self.covers(topic) && !self.is_excepted(topic)
+    }
+
+    /// Whether commits of a partition wait for the standby. A stamp has the position however slow the copy is, so those of an excepted
+    /// topic do too. A stopped copy may mean that the standby refuses them.
+    pub(in crate::replication) fn awaits_commits(&self, log: &Log) -> bool {
+        let is_running = || self.partitions().get(log).is_some_and(|partition| partition.need().is_none());
+        let has_copy = || self.whole_place(log).is_some() && self.topic_ids(&log.0).is_some() && is_running();
+        self.covers(&log.0) && (!self.is_excepted(&log.0) || has_copy())
     }
 }
 

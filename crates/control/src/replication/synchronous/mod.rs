@@ -107,7 +107,7 @@ impl Standby {
     ) -> Result<ByGroup<Commits>, Fault> {
         let groups = source.list().await?;
         let mut offsets = source.read(&groups, only_stable).await?;
-        offsets.values_mut().for_each(|commits| commits.retain(|(topic, _), _| self.link.awaits(topic)));
+        offsets.values_mut().for_each(|commits| commits.retain(|log, _| self.link.awaits_commits(log)));
         offsets.retain(|_, commits| !commits.is_empty());
         if !offsets.is_empty() {
             markers::await_all_markers(&mut source.brokers).await?;

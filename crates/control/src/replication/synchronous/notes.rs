@@ -136,7 +136,7 @@ impl Notary {
         let commits = link.journal.read(|journal| {
             let groups = journal.due_offsets(id).flatten().map(|(group, offsets)| {
                 let logs = offsets.iter().map(|(log, ..)| log.clone());
-                Job::Commit(group.clone(), logs.filter(|(topic, _)| link.awaits(topic)).collect())
+                Job::Commit(group.clone(), logs.filter(|(topic, _)| link.covers(topic)).collect())
             });
             Vec::from_iter(groups)
         });

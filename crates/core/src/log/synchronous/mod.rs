@@ -82,10 +82,15 @@ impl InSync {
 impl Synchronous {
     /// Whether answers about a topic wait.
     pub fn covers(&self, topic: &str) -> bool {
-        self.has_in_scope(topic) && self.unprotected.get(topic) != Some(&false)
+        self.has_in_scope(topic) && !self.is_excepted(topic)
     }
 
-    /// Whether they do while its copy is well.
+    /// Whether its records are acknowledged and read without a standby.
+    pub fn is_excepted(&self, topic: &str) -> bool {
+        self.unprotected.get(topic) == Some(&false)
+    }
+
+    /// Whether answers about it wait while its copy is well.
     pub fn has_in_scope(&self, topic: &str) -> bool {
         !is_cluster_local(topic) && (self.scope.is_none() || self.copy.is_synchronous(topic))
     }

@@ -146,7 +146,7 @@ impl Session {
             }
             ApiKey::LIST_OFFSETS => held.needs = reading.needs(LISTED, |of, _| of.int("Offset")),
             ApiKey::OFFSET_COMMIT if Rule::Commit.holds() => {
-                let partitions = Vec::from_iter(reading.partitions(LISTED).map(|(partition, _)| partition));
+                let partitions = Vec::from_iter(reading.in_scope(LISTED).map(|(partition, _)| partition));
                 held.job = scan
                     .keys
                     .first()
@@ -230,9 +230,14 @@ impl Session {
 
 impl Reading<'_> {
     /// The covered partitions without an error.
-    fn partitions(&self, [topics, partitions, index]: Layout) -> impl Iterator<Item = (Partition, &Struct)> {
+    fn partitions(&self, layout: Layout) -> impl Iterator<Item = (Partition, &Struct)> {
+        self.in_scope(layout).filter(|((topic, _), _)| !self.synchronous.is_excepted(topic))
+    }
+
+    /// The same with those of excepted topics.
+    fn in_scope(&self, [topics, partitions, index]: Layout) -> impl Iterator<Item = (Partition, &Struct)> {
         let named = self.answer.structs(topics).filter_map(|topic| Some((name(topic, self.cx)?, topic)));
-        named.filter(|(name, _)| self.synchronous.covers(name)).flat_map(move |(name, topic)| {
+        named.filter(|(name, _)| self.synchronous.has_in_scope(name)).flat_map(move |(name, topic)| {
             let sound = topic.structs(partitions).filter(|entry| entry.i16("ErrorCode") == 0);
             sound.map(move |entry| ((name.clone(), entry.i32(index)), entry))
         })

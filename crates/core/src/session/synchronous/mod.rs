@@ -206,7 +206,7 @@ impl Session {
                     topic if held.needs_standby && synchronous.refuses_topic(topic) => {
                         return Outcome::Failed;
                     }
-                    topic if synchronous.unprotected.get(topic) == Some(&false) => continue,
+                    topic if synchronous.is_excepted(topic) => continue,
                     _ => {}
                 }
                 let of = self.identified(need.of.0.clone());
