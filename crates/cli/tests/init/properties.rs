@@ -131,3 +131,20 @@ async fn an_error_names_the_option_and_a_shared_file_once() {
         assert_eq!(printed.matches(words).count(), 1, "{options}: {printed}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_error_about_a_users_file_shows_none_of_its_text() {
+    let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
+    let text = "sasl.password=hunter2\nhunter2 viewer\npassword = hunter2\n";
+    fs::write(desk.dir().join("wrong"), text).expect("a file");
+
+    let all = [
+        desk.init([&a, &b], "--users-file wrong", 1),
+        desk.command("users list -f wrong").1,
+        desk.command("admins list -f wrong").1,
+    ];
+
+    for printed in all {
+        assert!(printed.contains("after the user name") && !printed.contains("hunter2"), "{printed}");
+    }
+}

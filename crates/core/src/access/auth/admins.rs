@@ -165,9 +165,7 @@ fn read_line(line: &str) -> Result<(String, Admin), String> {
         }
     }
     if user.password.is_none() && user.token.is_none() {
-        return Err(format!(
-            "user `{name}` has neither a password nor a token; `pointsman admins` sets them"
-        ));
+        return Err("the user has neither a password nor a token; `pointsman admins` sets them".into());
     }
     Ok((name, user))
 }

@@ -54,7 +54,7 @@ pub struct Users(pub BTreeMap<String, User>);
 pub struct LineFault {
     /// Counted from 1.
     pub line: usize,
-    /// What was expected. Never contains the line.
+    /// What was expected. It quotes nothing: in a file of another kind, even the first word can have a password.
     pub problem: String,
 }
 
@@ -76,9 +76,9 @@ pub(super) fn read_lines<T>(
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        let read = read(line).and_then(|(name, user)| match users.insert(name.clone(), user) {
+        let read = read(line).and_then(|(name, user)| match users.insert(name, user) {
             None => Ok(()),
-            Some(_) => Err(format!("user `{name}` stands in the file twice")),
+            Some(_) => Err("an earlier line has the same user".into()),
         });
         if let Err(problem) = read {
             faults.push(LineFault { line: number + 1, problem });
@@ -110,15 +110,15 @@ fn read_line(line: &str) -> Result<(String, User), String> {
     let mut words = line.split_whitespace();
     let name = words.next().and_then(decoded).ok_or("the user name has an invalid %-code")?;
     let mut user = User::default();
+    let expected = || "expected SCRAM-SHA-256=[…] or SCRAM-SHA-512=[…] after the user name".to_owned();
     for word in words {
-        let expected = || "expected SCRAM-SHA-256=[…] or SCRAM-SHA-512=[…] after the user name".to_owned();
         let (mechanism, rest) = word.split_once('=').ok_or_else(expected)?;
         let hash = Hash::ALL.into_iter().find(|h| h.mechanism().name() == mechanism).ok_or_else(expected)?;
         let text = rest.strip_prefix('[').and_then(|r| r.strip_suffix(']')).ok_or_else(expected)?;
         user.set(Credential::parse(hash, text).map_err(|problem| format!("{mechanism}: {problem}"))?);
     }
     if user.credentials.is_empty() {
-        return Err(format!("user `{name}` has no password; `pointsman users passwd` sets one"));
+        return Err(expected());
     }
     Ok((name, user))
 }
