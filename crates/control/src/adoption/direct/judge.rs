@@ -19,7 +19,7 @@ const NAMED: Duration = Duration::from_secs(15);
 /// How long a cluster may list a dead member: more than the default session, and for a static one the longest.
 const SESSION: Duration = Duration::from_secs(70);
 const STATIC_SESSION: Duration = Duration::from_secs(1_800);
-/// While a broker does not answer, unlisted members are kept up to this number: about 4 MB.
+/// Unlisted members are kept up to this number: about 4 MB.
 const KEPT_MEMBERS: usize = 100_000;
 /// The baseline and two samples.
 const FIRST_VERDICT: usize = 3;
@@ -66,9 +66,14 @@ pub(super) struct Judge {
 #[derive(Clone, Copy)]
 enum Standing {
     /// It stays so when it dies, until its session ends.
-    Forwarded,
-    /// It is direct if it is still listed after this time.
-    Unknown(Now),
+    Forwarded {
+        listed: Now,
+    },
+    /// It is direct if it is still listed a `session` later.
+    Unknown {
+        since: Now,
+        session: Duration,
+    },
     Direct,
 }
 
@@ -91,6 +96,8 @@ impl Judge {
     /// Fingerprints may have been lost, for example with an instance.
     pub(super) fn note_gap(&mut self) {
         (self.rounds, self.knows_members) = (0, false);
+        // Each lost instance can leave one sighting.
+        self.writers.retain(|_, (last, until)| until > last);
     }
 
     /// `unknown`: what no instance has forwarded. `None`: that cannot be said yet.
@@ -122,7 +129,7 @@ impl Judge {
         }
         self.rounds += 1;
         let is_sure = self.knows_members
-            && !self.members.values().any(|standing| matches!(standing, Standing::Unknown(_)));
+            && !self.members.values().any(|standing| matches!(standing, Standing::Unknown { .. }));
         (self.rounds >= FIRST_VERDICT && (is_sure || topics.len() + groups.len() > 0)).then(|| {
             DirectClients {
                 topic_count: topics.len(),
@@ -149,14 +156,17 @@ impl Judge {
             // A client of Pointsman can die before it has used its id, or while no fingerprints are kept.
             let may_be_dead = has_joined || (!self.knows_members && (has_run || member.is_of_known_group));
             let standing = match self.members.get(&member.print) {
-                _ if !unknown.contains(&member.print) => Standing::Forwarded,
-                Some(Standing::Unknown(after)) if member.is_joining => Standing::Unknown(now.max(*after)),
-                Some(Standing::Unknown(after)) if now > *after => Standing::Direct,
-                Some(known) => *known,
-                None if may_be_dead => {
-                    Standing::Unknown(now + if member.is_static { STATIC_SESSION } else { SESSION })
+                _ if !unknown.contains(&member.print) => Standing::Forwarded { listed: now },
+                Some(Standing::Forwarded { .. }) => Standing::Forwarded { listed: now },
+                // Its session begins when the rebalance ends.
+                Some(&Standing::Unknown { session, .. }) if member.is_joining => {
+                    Standing::Unknown { since: now, session }
                 }
-                None => Standing::Unknown(now),
+                Some(&Standing::Unknown { since, session }) if now > since + session => Standing::Direct,
+                Some(known) => *known,
+                None if !may_be_dead => Standing::Unknown { since: now, session: Duration::ZERO },
+                None if member.is_static => Standing::Unknown { since: now, session: STATIC_SESSION },
+                None => Standing::Unknown { since: now, session: SESSION },
             };
             listed.insert(member.print, standing);
             if matches!(standing, Standing::Direct) {
@@ -168,8 +178,11 @@ impl Judge {
             }
         }
         self.knows_members = !sample.is_partial;
-        if self.knows_members || self.members.len() > KEPT_MEMBERS {
+        if self.members.len() > KEPT_MEMBERS {
             self.members.clear();
+        } else if self.knows_members {
+            // No broker lists a group while its coordinator moves.
+            self.members.retain(|_, standing| matches!(standing, Standing::Forwarded { listed } if now < *listed + REMEMBERED));
         }
         self.members.append(&mut listed);
         groups
@@ -181,18 +194,19 @@ mod tests {
     use super::*;
 
     /// The rounds, 5 s apart, that name somebody. In `script` a `d` is unknown, an `f` was forwarded, a `p` has no answer,
-    /// and a `!` is unknown after a gap.
+    /// a `j` is unknown during a rebalance, and a `!` is unknown after a gap.
     fn named(script: &str, sample: impl Fn(Fingerprint) -> Sample) -> String {
         let (mut judge, print) = (Judge::default(), Fingerprint::of_producer(7));
         let rounds = (0..).zip(script.chars()).map(|(round, step)| {
             if step == '!' {
                 judge.note_gap();
             }
-            let sample = if ".p".contains(step) {
+            let mut sample = if ".p".contains(step) {
                 Sample { is_partial: step == 'p', ..Sample::default() }
             } else {
                 sample(print)
             };
+            sample.members.iter_mut().for_each(|member| member.is_joining = step == 'j');
             let unknown = BTreeSet::from_iter(sample.fingerprints().filter(|_| step != 'f'));
             let found = judge.take(sample, &unknown, Duration::from_secs(5 * round));
             found.map_or('?', |found| if found.is_empty() { '.' } else { 'x' })
@@ -231,6 +245,22 @@ mod tests {
     fn a_new_member_is_named_at_its_second_sighting() {
         assert_eq!(named("..ddpd.", member(true)), "???x?x.");
         assert_eq!(named("ddd", member(false)), "??x");
+    }
+
+    #[test]
+    fn sightings_on_both_sides_of_a_gap_name_no_writer() {
+        assert_eq!(named(".d...!...", write), "??...??..");
+        assert_eq!(named(".dd!dd", write), "??x??x");
+    }
+
+    #[test]
+    fn a_member_that_dies_in_a_long_rebalance_is_not_named() {
+        assert!(!named(&format!("{}ddddddddd.", "j".repeat(20)), member(true)).contains('x'));
+    }
+
+    #[test]
+    fn a_dead_member_is_not_named_after_its_coordinator_has_moved() {
+        assert_eq!(named("ffd..ddd", member(true)), "??......");
     }
 
     #[test]
