@@ -168,7 +168,8 @@ impl<'a> Play<'a> {
         self.applications.close(|_| true)?;
         self.stage.wait_serving().and(following)?;
         self.observe_until_ready()?;
-        self.note_copies(self.standbys()?, self.journal.clock.now())
+        self.note_copies(self.standbys()?, self.journal.clock.now())?;
+        self.stage.wait_searched()
     }
 
     fn apply(&mut self, event: Event) -> Result<(), String> {

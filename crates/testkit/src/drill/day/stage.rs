@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -22,6 +23,8 @@ use crate::{build, cache, process, tools};
 pub(super) const SEASONAL: &str = "seasonal";
 const SLOTS: u16 = 2;
 const INSTANCES: u8 = 3;
+/// How long a dead group member can keep the search for direct clients without a result.
+const UNDECIDED: Duration = Duration::from_secs(90);
 const SCRAM: Method = Method::sasl_ssl(Mechanism::Scram512);
 const PLAIN: Method = Method::sasl_ssl(Mechanism::Plain);
 const FREQUENT_CLEANING: (&str, &str) = ("log.cleaner.backoff.ms", "5000");
@@ -230,6 +233,22 @@ impl<'a> Stage<'a> {
         logs.lines()
             .find(|line| line.contains("clients bypass Pointsman"))
             .map_or(Ok(()), |line| Err(line.into()))
+    }
+
+    /// Waits for a result of the search for direct clients, where it runs. Without one, a silent log proves nothing.
+    pub(super) fn wait_searched(&self) -> Result<(), String> {
+        let mode = self.options.keys.iter().rfind(|(key, _)| key == "replication");
+        let has_copies = mode.map_or(self.setup.is_replicated, |(_, mode)| mode.ends_with("synchronous"));
+        if !has_copies || self.setup.is_control || (self.setup.is_fleet && !self.setup.has_peers) {
+            return Ok(());
+        }
+        let has_result = |instance: &Instance| {
+            instance.get("/v1/status").is_ok_and(|status| chain_status(&status, 0)["direct"].is_object())
+        };
+        poll(self.options.patience + UNDECIDED, || {
+            let is_done = self.instances.iter().any(has_result);
+            is_done.then_some(()).ok_or_else(|| "the search for direct clients has no result".to_owned())
+        })
     }
 
     /// Ends the instances, and returns a line for each whose log fails the day.
