@@ -13,6 +13,7 @@ use crate::{
     replication::Fault,
 };
 use pointsman_core::{access::reserved, log::OPEN};
+use pointsman_wire::ApiKey;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -74,7 +75,13 @@ async fn as_clients_see(
         virtual_cluster.ok_or_else(|| Fault::Lasting("the process is shutting down".into()))?;
     let mut client = OwnClient::new(virtual_cluster, side.dialer.clone(), site.clock);
     let (mut admin, mut found) = (Admin::Session(&mut client), Vec::new());
+    // Groups of Streams (KIP-1071) and of later protocols are described as dead.
+    let has_states = admin.offers(ApiKey::LIST_GROUPS, 4..=5);
+    let occupied =
+        BTreeSet::from_iter(if has_states { side.ask(admin.occupied_groups()).await? } else { Vec::new() });
     for described in side.ask(admin.described_groups()).await? {
+        let is_running =
+            !described.members.is_empty() || (described.state == "Dead" && occupied.contains(&described.id));
         let name = Arc::<str>::from(described.id);
         if reserved::is_group(&*name) || !(names.is_empty() || names.contains(&name)) {
             continue;
@@ -83,10 +90,7 @@ async fn as_clients_see(
         commits.retain(|(topic, _), commit| commit.offset >= 0 && topics.contains(topic));
         let mut assigned = described.members.iter().flat_map(|member| member.assignment.iter().flatten());
         if !commits.is_empty() || assigned.any(|(topic, _)| topics.contains(topic.as_str())) {
-            found.push((
-                Group { name, is_running: !described.members.is_empty(), positions: BTreeMap::new() },
-                commits,
-            ));
+            found.push((Group { name, is_running, positions: BTreeMap::new() }, commits));
         }
     }
     Ok(found)
