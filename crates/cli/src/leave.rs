@@ -11,9 +11,9 @@ use crate::{
     traffic::table,
 };
 use pointsman_control::{
-    adoption::leave::finish::{Adaptation, Remains},
+    adoption::leave::finish::{Adaptation, Remains, unfit_topics},
     reload,
-    state::{self, State},
+    state::{self, EtcdError, EtcdProblem, State, StateError},
 };
 use pointsman_core::config::Config;
 use serde_json::{Value, json};
@@ -48,8 +48,9 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
         "/v1/virtual-clusters/{}/leave",
         encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?)
     );
-    let order =
-        json!({ "dry_run": args.dry_run, "clean": args.clean, "topics": args.topic, "groups": args.group });
+    let order = json!({
+        "dry_run": args.dry_run, "clean": args.clean, "accept_loss": args.accept_loss, "topics": args.topic, "groups": args.group,
+    });
     let id = number(&accepted(server.post(&path, &order.to_string())?)?["id"]);
     let report = await_report(&server, &format!("{path}/{id}"), |report| {
         format!(
@@ -103,27 +104,57 @@ fn page(report: &Value) -> String {
 fn finish(args: &FinishArgs) -> Result<ExitCode, Error> {
     let config = reload::check(args.config.path()?).map_err(|faults| faults.to_string())?;
     let runtime = Runtime::new().map_err(|error| error.to_string())?;
-    let store = runtime
-        .block_on(state::open(&config))
-        .map_err(|error| format!("{error}\nAll instances must be stopped first"))?;
+    let store = runtime.block_on(state::open(&config)).map_err(state_fault)?;
     let done = match store.load() {
         Ok(Some(state)) => runtime.block_on(Box::pin(remove(&config, &state, args))),
         Ok(None) => Err(Error::Failed(
             "there is no state: run this with the file and the state of an instance".into(),
         )),
-        Err(error) => Err(error.to_string().into()),
+        Err(error) => Err(state_fault(error).into()),
     };
     store.close();
     done
+}
+
+/// An instance that starts is advised to take another state. This step needs the one that the instances have used.
+fn state_fault(error: StateError) -> String {
+    match error {
+        StateError::InUse { holder, .. }
+        | StateError::Etcd(EtcdError { problem: EtcdProblem::InUse(holder), .. }) => {
+            format!("the state is in use by {holder}: all instances must be stopped first")
+        }
+        StateError::Etcd(EtcdError { prefix, problem: EtcdProblem::OtherFleet(difference) }) => format!(
+            "the state in etcd under {prefix} is that of another fleet: {difference}. Run this with the file of an instance"
+        ),
+        other => other.to_string(),
+    }
+}
+
+async fn check_fit(all: impl Iterator<Item = &Remains>, state: &State) -> Result<(), String> {
+    let unfit = unfit_topics(all, state).await.map_err(|why| format!("{why}; nothing was removed"))?;
+    if unfit.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "nothing was removed, because topics are unfit for direct readers:\n  {}\n\
+         Start Pointsman, and do what `pointsman leave --dry-run` says. If nobody will read those records, add --allow-unfit",
+        unfit.join("\n  ")
+    ))
 }
 
 async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<ExitCode, Error> {
     let mut all = Vec::new();
     for cluster in &config.clusters {
         let name = &cluster.name;
-        let mut remains = Remains::find(cluster, state)
+        let remains = Remains::find(cluster, state)
             .await
             .map_err(|error| format!("{name}: {}; nothing was removed", error.with_api()))?;
+        all.push((name, remains));
+    }
+    if !args.allow_unfit {
+        check_fit(all.iter().map(|(_, remains)| remains), state).await?;
+    }
+    for (name, remains) in &mut all {
         for topic in &remains.topics {
             say(&format!("{name}: delete topic {topic}\n"))?;
         }
@@ -138,7 +169,6 @@ async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<Exi
             };
             say(&format!("{name}: topic {topic}: {action}\n"))?;
         }
-        all.push((name, remains));
     }
     all.retain(|(_, remains)| {
         !remains.topics.is_empty() || remains.adaptations.iter().any(|adaptation| !adaptation.is_needed)

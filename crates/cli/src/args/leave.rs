@@ -33,6 +33,9 @@ pub(crate) struct LeaveArgs {
     /// Write the topics again without fillers and hidden records, at new offsets. Stop their applications first
     #[arg(long, requires = "topic")]
     pub(crate) clean: bool,
+    /// Finish a clean copy although the topic has lost records since it began
+    #[arg(long, requires = "clean")]
+    pub(crate) accept_loss: bool,
     /// The virtual cluster [default: the only one, or main]
     #[arg(long, value_name = "NAME")]
     pub(crate) virtual_cluster: Option<String>,
@@ -61,4 +64,7 @@ pub(crate) struct FinishArgs {
     /// Also remove the overrides without which a topic can delete or refuse records
     #[arg(long)]
     pub(crate) all_settings: bool,
+    /// Go on although topics are unfit for direct readers
+    #[arg(long)]
+    pub(crate) allow_unfit: bool,
 }

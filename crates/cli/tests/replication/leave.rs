@@ -3,10 +3,15 @@
 use super::{client::*, world::*};
 use pointsman_sandbox::{Action, Injected};
 use serde_json::{Value, json};
+use std::{process::Stdio, sync::Arc, time::Duration};
 
+const PRODUCE: i16 = 0;
+const DESCRIBE_GROUPS: i16 = 15;
+const LIST_GROUPS: i16 = 16;
 const DELETE_RECORDS: i16 = 21;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const CLEAN: &str = "leave --clean --topic orders";
+const CLEAN_TABLE: &str = "leave --clean --topic table";
 
 fn without_failover(world: &mut World, active: usize) {
     world.reconfigure("failback: manual", "automatic: false");
@@ -77,7 +82,7 @@ fn a_clean_copy_has_no_filler_and_each_group_continues_where_it_was() {
 #[test]
 fn an_interrupted_clean_copy_goes_on_after_a_restart() {
     let mut world = with_fillers();
-    let action = Action::Alter(std::sync::Arc::new(|answer| {
+    let action = Action::Alter(Arc::new(|answer| {
         for partition in answer.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions")) {
             partition.set("ErrorCode", TOPIC_AUTHORIZATION_FAILED);
         }
@@ -115,4 +120,136 @@ fn late_records_block_until_they_are_delivered_and_are_then_there_once() {
         [world.direct[PRIMARY].read(ORDERS), unread(&world.direct[PRIMARY], "billing")],
         ["a b late", "late"]
     );
+    world.instances[0].process.kill();
+    world.with_file("leave finish --yes").expect("fit topics");
+}
+
+/// Calls `damage` with the offset of the copy when the cluster has that, and has not acknowledged it yet. Returns the error of the step.
+fn disturbed(world: &World, (partition, line): (Partition<'_>, &str), damage: impl FnOnce(i64)) -> String {
+    let cluster = &world.clusters[SECONDARY];
+    let end = || cluster.offsets(partition.0, 0).expect("a partition").end;
+    let (start, action) = (end(), Action::Delay(Duration::from_secs(3)));
+    cluster.inject(Injected { api: PRODUCE, broker: None, times: usize::MAX, action });
+    let step = world.program(line).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the binary");
+    until_eq(|| end() > start, &true);
+    damage(start);
+    cluster.clear_injected();
+    String::from_utf8(step.wait_with_output().expect("its end").stderr).expect("text")
+}
+
+#[test]
+fn originals_are_kept_if_retention_returns_during_the_copy() {
+    let world = with_fillers();
+
+    let error = disturbed(&world, (ORDERS, CLEAN), |_| {
+        world.direct[SECONDARY].set(ORDERS.0, "retention.ms", "86400000")
+    });
+
+    assert!(error.contains("retention.ms was changed"), "{error}");
+    assert_eq!(world.clusters[SECONDARY].offsets(ORDERS.0, 0).expect("a partition").start, 0);
+    world.command(CLEAN).expect("a clean copy");
+    assert_clean(&world);
+}
+
+#[test]
+fn a_copy_that_has_lost_its_start_ends_only_if_the_loss_is_accepted() {
+    let world = with_fillers();
+
+    let error =
+        disturbed(&world, (ORDERS, CLEAN), |start| world.direct[SECONDARY].delete_before(ORDERS, start + 2));
+
+    assert!(error.contains("--accept-loss"), "{error}");
+    world.command(CLEAN).expect_err("the same loss");
+    world.command(&format!("{CLEAN} --accept-loss")).expect("the rest");
+    assert_eq!(world.direct[SECONDARY].overrides(ORDERS.0), "");
+}
+
+#[test]
+fn a_truncated_copy_is_made_again() {
+    let world = with_fillers();
+    world.stall(PRIMARY, ORDERS);
+
+    let error =
+        disturbed(&world, (ORDERS, CLEAN), |start| world.clusters[SECONDARY].truncate(ORDERS.0, 0, start));
+
+    assert!(error.contains("is made again"), "{error}");
+    world.clusters[PRIMARY].refuse_produces(None);
+    until(|| world.command(CLEAN));
+    assert_clean(&world);
+}
+
+/// The secondary is active, and has a filler in a table.
+fn with_table() -> World {
+    let mut world = World::new(2);
+    world.direct[PRIMARY].create(TABLE.0, 1, COMPACTED);
+    world = world.start();
+    world.client.begin(TABLE, "a=1 b=1").commit();
+    world.client.write(TABLE, "a=2");
+    world.until_ready(SECONDARY);
+    world.switch(SECONDARY);
+    without_failover(&mut world, SECONDARY);
+    world
+}
+
+#[test]
+fn a_compacted_copy_is_refused() {
+    let world = with_table();
+
+    let error = disturbed(&world, (TABLE, CLEAN_TABLE), |_| world.clusters[SECONDARY].compact(TABLE.0));
+
+    assert!(error.contains("--accept-loss"), "{error}");
+}
+
+#[test]
+fn originals_that_were_compacted_between_two_attempts_are_refused() {
+    let mut world = with_table();
+    let action = Action::Alter(Arc::new(|answer| {
+        for partition in
+            answer.structs_mut("Responses").flat_map(|topic| topic.structs_mut("PartitionResponses"))
+        {
+            partition.set("BaseOffset", 0_i64);
+        }
+    }));
+    world.clusters[SECONDARY].inject(Injected { api: PRODUCE, broker: None, times: usize::MAX, action });
+    assert!(world.command(CLEAN_TABLE).expect_err("a wrong offset").contains("unfinished"));
+    world.clusters[SECONDARY].clear_injected();
+    without_failover(&mut world, SECONDARY);
+
+    world.clusters[SECONDARY].compact(TABLE.0);
+
+    assert!(world.command(CLEAN_TABLE).expect_err("a loss").contains("--accept-loss"));
+}
+
+#[test]
+fn a_group_whose_members_cannot_be_described_counts_as_running() {
+    let world = with_fillers();
+
+    for (api, state) in [(LIST_GROUPS, "Stable"), (DESCRIBE_GROUPS, "Dead")] {
+        let action = Action::Alter(Arc::new(move |answer| {
+            for group in answer.structs_mut("Groups").filter(|group| group.str("GroupId") == "behind") {
+                group.set("GroupState", state);
+            }
+        }));
+        world.clusters[SECONDARY].inject(Injected { api, broker: None, times: usize::MAX, action });
+    }
+
+    assert_eq!(element(&dry_run(&world)["groups"], "group", "behind")["state"], "running");
+    assert!(world.command(CLEAN).expect_err("a member").contains("stop it first"));
+}
+
+#[test]
+fn the_last_step_refuses_while_an_instance_runs_or_a_topic_is_unfit() {
+    let mut world = with_fillers();
+    let error = world.with_file("leave finish --yes").expect_err("an instance");
+    assert!(error.contains("must be stopped") && !error.contains("state.file"), "{error}");
+    world.instances[0].process.kill();
+
+    let error = world.with_file("leave finish --yes").expect_err("fillers");
+
+    assert!(error.contains("topic orders: it has fillers"), "{error}");
+    assert!(world.with_file("leave finish --allow-unfit").expect_err("a question").contains("confirm"));
+    without_failover(&mut world, SECONDARY);
+    world.command(CLEAN).expect("a clean copy");
+    world.instances[0].process.kill();
+    world.with_file("leave finish --yes").expect("fit topics");
 }

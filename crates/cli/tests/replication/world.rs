@@ -173,9 +173,13 @@ impl World {
 
     /// Runs such a command, and returns what it has printed.
     pub(super) fn command(&self, words: &str) -> Result<String, String> {
-        let output = self.program(words).output().expect("the binary");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if output.status.success() { Ok(text) } else { Err(format!("{words}: {text}")) }
+        printed(words, &mut self.program(words))
+    }
+
+    /// The same for a command that takes the configuration file of the last instance.
+    pub(super) fn with_file(&self, words: &str) -> Result<String, String> {
+        let mut program = Command::new(BINARY);
+        printed(words, program.args(words.split(' ')).arg("-c").arg(&self.instance().config))
     }
 
     #[track_caller]
@@ -287,6 +291,12 @@ impl Drop for World {
             self.instances.iter().for_each(|instance| eprintln!("{}", instance.log()));
         }
     }
+}
+
+fn printed(words: &str, program: &mut Command) -> Result<String, String> {
+    let output = program.output().expect("the binary");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(text) } else { Err(format!("{words}: {text}")) }
 }
 
 /// What an instance reports of the copy on a standby.

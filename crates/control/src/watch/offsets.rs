@@ -102,6 +102,12 @@ impl Poller {
 }
 
 impl Asker {
+    /// One without a poller. Its requests end at once, without offsets.
+    pub(crate) fn detached() -> Self {
+        let (wanted, done) = (watch::channel(0).0, watch::channel(0).1);
+        Self { wanted, done, finals: mpsc::unbounded_channel().0 }
+    }
+
     /// Polls at once, and waits until every broker has been asked. The caller limits the wait.
     pub(crate) fn poll(&self) -> impl Future<Output = ()> + use<> {
         self.wanted.send_modify(|wanted| *wanted += 1);

@@ -5,6 +5,7 @@
 use super::{
     checkpoint::{self, Checkpoint, Overrides},
     groups,
+    readback::{self, Abandoned, start_of},
     report::TopicState,
     site::{self, Site, retried},
     topics::{self, Flaws, REORDERED},
@@ -50,7 +51,7 @@ const QUIET: Duration = Duration::from_secs(2);
 /// The offsets of each partition's copy, with its doubled first record.
 type Copies = BTreeMap<Log, Range<i64>>;
 
-pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fault> {
+pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool) -> Result<(), Fault> {
     let (unfinished, mut flaws) = (checkpoint::load(site).await?, Flaws::new());
     let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
     match found.state {
@@ -66,7 +67,7 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fau
     }
     let logs = Vec::from_iter(flaws.into_keys());
     check_stopped(site, topic, &logs).await?;
-    let outcome = replace(site, topic, &logs).await;
+    let outcome = replace(site, topic, &logs, accept_loss).await;
     outcome.or_else(|(Fault::Transient(why) | Fault::Lasting(why))| {
         refuse(
             topic,
@@ -120,7 +121,12 @@ async fn claim(site: &mut Site<'_>, logs: &[Log], present: &[Setting]) -> Result
     Ok((restore, copies))
 }
 
-async fn replace(site: &mut Site<'_>, topic: &Arc<str>, logs: &[Log]) -> Result<(), Fault> {
+async fn replace(
+    site: &mut Site<'_>,
+    topic: &Arc<str>,
+    logs: &[Log],
+    accept_loss: bool,
+) -> Result<(), Fault> {
     let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
     let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
     let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
@@ -139,15 +145,17 @@ async fn replace(site: &mut Site<'_>, topic: &Arc<str>, logs: &[Log]) -> Result<
     }
     checkpoint::check_owned(site, logs).await?;
     for log in due {
-        let copy = append(site, &log, batch_bytes).await?;
+        let copy = append(site, &log, batch_bytes, accept_loss).await?;
         checkpoint::check_owned(site, logs).await?;
         let whole = Checkpoint { owner: site.id, restore: restore.clone(), copy: Some(copy.clone()) };
         checkpoint::store(site, from_ref(&log), |_| Some(whole.clone())).await?;
         copies.insert(log, copy);
     }
+    let whole = read_back(site, &mut copies, &restore, accept_loss).await?;
     await_standbys(site, &mut standbys, &copies, |own, copy| (own.end, copy.end)).await?;
     checkpoint::check_owned(site, logs).await?;
     translate(site, topic, &copies).await?;
+    check_unchanged(site, &whole).await?;
     checkpoint::check_owned(site, logs).await?;
     delete_originals(site, &copies).await?;
     if !standbys.is_empty() {
@@ -160,9 +168,79 @@ async fn replace(site: &mut Site<'_>, topic: &Arc<str>, logs: &[Log]) -> Result<
     checkpoint::store(site, logs, |_| None).await
 }
 
-/// Behind the doubled record, if there is any.
-fn start_of(copy: &Range<i64>) -> i64 {
-    (copy.start + 1).min(copy.end)
+/// Returns the copies that are whole. A damaged one fails the step, unless its originals are damaged too and that loss is accepted.
+async fn read_back(
+    site: &mut Site<'_>,
+    copies: &mut Copies,
+    restore: &Overrides,
+    accept_loss: bool,
+) -> Result<Copies, Fault> {
+    let mut whole = Copies::new();
+    for (log, copy) in copies {
+        if readback::is_whole(site, (log, &*copy), copy.start).await? {
+            whole.insert(log.clone(), copy.clone());
+            continue;
+        }
+        let present = site.offsets(log).await?;
+        let originals = present.start..copy.start.min(present.end);
+        let kept = kept_before(site, log, originals.clone(), &[originals.end]).await?;
+        let is_truncated =
+            !originals.is_empty() && !readback::is_whole(site, (log, &*copy), copy.end - 1).await?;
+        if kept == [copy.end.abs_diff(start_of(copy))] || (accept_loss && is_truncated) {
+            abandon(site, (log, &*copy), restore).await?;
+            return Err(Fault::Lasting(format!(
+                "the copy of partition {} has lost records, and is made again from the originals",
+                log.1
+            )));
+        } else if !accept_loss {
+            return Err(readback::loss(log));
+        }
+        site.warn(&format!("topic {}: partition {} has lost records during its copy", log.0, log.1));
+        *copy = copy.start.min(present.end)..copy.end.min(present.end);
+    }
+    Ok(whole)
+}
+
+/// A group that was moved to this copy would count as having read all originals.
+async fn abandon(
+    site: &mut Site<'_>,
+    (log, copy): (&Log, &Range<i64>),
+    restore: &Overrides,
+) -> Result<(), Fault> {
+    for group in stopped_groups(site, &log.0).await? {
+        if site.committed(&group.name).await?.get(log).is_some_and(|commit| commit.offset > copy.start) {
+            return Err(Fault::Lasting(format!(
+                "the copy of partition {} has lost records, and group {:?} is in it: move that back with `pointsman reset-offsets`",
+                log.1, group.name
+            )));
+        }
+    }
+    checkpoint::check_owned(site, from_ref(log)).await?;
+    let begun = Checkpoint { owner: site.id, restore: restore.clone(), copy: None };
+    checkpoint::store(site, from_ref(log), |_| Some(begun.clone())).await
+}
+
+/// The last check before the deletion. Without compaction a log loses records only at its ends.
+async fn check_unchanged(site: &mut Site<'_>, copies: &Copies) -> Result<(), Fault> {
+    for (log, copy) in copies {
+        let present = retried!(site, settings(&mut site.brokers, log))?;
+        if let Some(Setting { name, .. }) = present.into_iter().find(can_delete) {
+            return Err(Fault::Lasting(format!(
+                "its {name} was changed during the copy, so the originals are kept: stop what changes it"
+            )));
+        }
+        if !readback::is_whole(site, (log, copy), copy.end - 1).await? {
+            return Err(Fault::Lasting(format!(
+                "the copy of partition {} has lost records, so the originals are kept",
+                log.1
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn can_delete(setting: &Setting) -> bool {
+    [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].contains(&setting.name.as_str()) && is_unlifted(setting)
 }
 
 fn is_unlifted(setting: &Setting) -> bool {
@@ -236,14 +314,26 @@ fn original(site: &Site<'_>, log: &Log, offsets: Range<i64>) -> Result<Original,
     Original::new(&site.log(log), offsets).ok_or_else(|| Fault::Lasting(REORDERED.into()))
 }
 
-async fn append(site: &mut Site<'_>, log: &Log, batch_bytes: usize) -> Result<Range<i64>, Fault> {
+async fn append(
+    site: &mut Site<'_>,
+    log: &Log,
+    batch_bytes: usize,
+    accept_loss: bool,
+) -> Result<Range<i64>, Fault> {
     let mut unread = site.offsets(log).await?;
     let (original, mut end) = (original(site, log, unread.clone())?, unread.end);
+    let mut abandoned = Abandoned { unchecked: unread.start, is_compacted: false };
     while let Some(from) = unread.next() {
         let original = original.clone();
-        let (batches, next) = site
-            .read((log, from), true, move |fetched| original.pack(fetched, from, end, batch_bytes))
+        let ((batches, found), next) = site
+            .read((log, from), true, move |fetched| {
+                Ok((original.pack(fetched, from, end, batch_bytes)?, abandoned.after(fetched)?))
+            })
             .await?;
+        abandoned = found;
+        if abandoned.is_compacted && !accept_loss {
+            return Err(readback::loss(log));
+        }
         for (batch, meant) in batches {
             let offset = retried!(site, async {
                 let (side, mut admin) = site.brokers.admin(site.chain.active.leader(log)?).await?;
@@ -262,6 +352,26 @@ async fn append(site: &mut Site<'_>, log: &Log, batch_bytes: usize) -> Result<Ra
     Ok(unread.end..end)
 }
 
+/// For each of these offsets: how many originals before it belong in a copy.
+async fn kept_before(
+    site: &mut Site<'_>,
+    log: &Log,
+    originals: Range<i64>,
+    offsets: &[i64],
+) -> Result<Vec<u64>, Fault> {
+    let mut unread = originals.start..offsets.iter().copied().max().unwrap_or(0);
+    let (original, mut counts) = (original(site, log, originals)?, vec![0; offsets.len()]);
+    while let Some(from) = unread.next() {
+        let original = original.clone();
+        let (kept, next) = site.read((log, from), true, move |fetched| original.kept(fetched, from)).await?;
+        for (count, end) in counts.iter_mut().zip(offsets) {
+            *count += kept.partition_point(|offset| offset < end) as u64;
+        }
+        unread.start = next;
+    }
+    Ok(counts)
+}
+
 /// A group continues behind as many copies as it has read originals. If some have vanished since the copy, it only repeats records.
 async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Result<(), Fault> {
     let groups = stopped_groups(site, topic).await?;
@@ -270,22 +380,13 @@ async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Re
         for group in &groups {
             let commit = group.positions.get(log).map(|position| &position.direct);
             due.extend(
-                commit.filter(|commit| commit.offset <= copy.start).map(|commit| (&group.name, commit, 0)),
+                commit.filter(|commit| commit.offset <= copy.start).map(|commit| (&group.name, commit)),
             );
         }
         let start = site.offsets(log).await?.start;
-        let original = original(site, log, start..copy.start)?;
-        let mut unread = start..due.iter().map(|(_, commit, _)| commit.offset).max().unwrap_or(0);
-        while let Some(from) = unread.next() {
-            let original = original.clone();
-            let (kept, next) =
-                site.read((log, from), true, move |fetched| original.kept(fetched, from)).await?;
-            for (_, commit, read) in &mut due {
-                *read += kept.partition_point(|offset| *offset < commit.offset) as u64;
-            }
-            unread.start = next;
-        }
-        for (group, commit, read) in due {
+        let offsets = Vec::from_iter(due.iter().map(|(_, commit)| commit.offset));
+        let counts = kept_before(site, log, start..copy.start, &offsets).await?;
+        for ((group, commit), read) in due.into_iter().zip(counts) {
             let offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
             site.commit(group, &Commits::from([(log.clone(), Commit { offset, ..commit.clone() })])).await?;
         }

@@ -1,14 +1,15 @@
 //! The last step of leaving: removes Pointsman's topics and adaptations from a cluster. No instance may run, because it would make them again.
 
-use super::checkpoint;
+use super::{checkpoint, unfit};
 use crate::{
     kafka::{Admin, CallError, Connection},
     live,
+    replication::{Fault, Side},
     state::{State, copies},
 };
 use pointsman_core::{
     access::reserved::{CANARY_TOPIC, COPY_GROUP},
-    config::ClusterConfig,
+    config::{Address, ClusterConfig},
     log::settings::is_harmless,
 };
 use pointsman_socket::Dialer;
@@ -25,7 +26,9 @@ pub struct Remains {
     pub topics: Vec<Arc<str>>,
     /// The overrides that it has set, and no user has.
     pub adaptations: Vec<Adaptation>,
-    controller: Connection,
+    /// A connection would not outlast a long check of the topics.
+    controller: Address,
+    side: Side,
 }
 
 /// A setting of a topic that differs from what its users have set.
@@ -43,6 +46,15 @@ pub struct Adaptation {
     pub is_needed: bool,
 }
 
+/// A line for each topic that is unfit for direct readers. `all`: those of every configured cluster.
+///
+/// # Errors
+/// A partition cannot be read.
+pub async fn unfit_topics(all: impl Iterator<Item = &Remains>, state: &State) -> Result<Vec<String>, String> {
+    let sides = Vec::from_iter(all.map(|remains| &remains.side));
+    Box::pin(unfit::find(&sides, state)).await.map_err(|(Fault::Transient(why) | Fault::Lasting(why))| why)
+}
+
 impl Remains {
     /// Changes nothing.
     ///
@@ -53,12 +65,12 @@ impl Remains {
         dialer.set_access(cluster.name.clone(), &cluster.access);
         let mut any = Err(CallError::Unanswered("it has no bootstrap server".into()));
         for server in live::servers(cluster).await {
-            any = live::open(&dialer, &server, DEADLINE).await;
+            any = live::open(&dialer, &server, DEADLINE).await.map(|connection| (connection, server));
             if any.is_ok() {
                 break;
             }
         }
-        let mut any = any?;
+        let (mut any, server) = any?;
         let seen = in_time(Admin::Broker(&mut any).observe(None)).await?;
         let address =
             |node| seen.brokers.iter().find(|(id, ..)| Some(*id) == node).map(|(_, address, _)| address);
@@ -74,10 +86,7 @@ impl Remains {
                 )));
             }
         }
-        let controller = match address(seen.controller) {
-            Some(controller) => live::open(&dialer, controller, DEADLINE).await?,
-            None => any,
-        };
+        let controller = address(seen.controller).cloned().unwrap_or(server);
         let is_own = |topic: &Arc<str>| {
             let mut suffixes =
                 state.chains.keys().filter_map(|chain| topic.strip_prefix(&*copies::topic(chain)));
@@ -85,25 +94,25 @@ impl Remains {
         };
         let (topics, others): (_, Vec<_>) =
             seen.topics.iter().map(|topic| topic.name.clone()).partition(is_own);
-        let mut remains = Self { topics, adaptations: Vec::new(), controller };
+        let side = unfit::side(&cluster.name, dialer, &seen);
+        let mut remains = Self { topics, adaptations: Vec::new(), controller, side };
         for some in others.chunks(live::settings::AT_ONCE) {
-            remains.find_adaptations(&cluster.name, state, some).await?;
+            remains.find_adaptations(&mut any, state, some).await?;
         }
         Ok(remains)
     }
 
     async fn find_adaptations(
         &mut self,
-        cluster: &str,
+        broker: &mut Connection,
         state: &State,
         topics: &[Arc<str>],
     ) -> Result<(), CallError> {
-        for (topic, settings) in
-            in_time(Admin::Broker(&mut self.controller).settings_with_defaults(topics)).await?
-        {
+        for (topic, settings) in in_time(Admin::Broker(broker).settings_with_defaults(topics)).await? {
             let mut chains = state.chains.values().filter_map(|chain| chain.one_log.as_ref());
-            let known =
-                chains.find_map(|logs| Some((*logs.ids.get(cluster)?, logs.topics.ledger(&topic).ok()??)));
+            let known = chains.find_map(|logs| {
+                Some((*logs.ids.get(&self.side.cluster.name)?, logs.topics.ledger(&topic).ok()??))
+            });
             let Some((id, ledger)) = known else { continue };
             for setting in settings?.into_iter().filter(|setting| setting.is_own) {
                 let Some(value) =
@@ -132,8 +141,9 @@ impl Remains {
     ///
     /// # Errors
     /// The cluster refuses, or does not answer. Some may be removed by then.
-    pub async fn remove(mut self) -> Result<(), CallError> {
-        let mut admin = Admin::Broker(&mut self.controller);
+    pub async fn remove(self) -> Result<(), CallError> {
+        let mut controller = live::open(&self.side.dialer, &self.controller, DEADLINE).await?;
+        let mut admin = Admin::Broker(&mut controller);
         for Adaptation { topic, name, intent, .. } in
             self.adaptations.iter().filter(|adaptation| !adaptation.is_needed)
         {

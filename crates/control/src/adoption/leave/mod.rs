@@ -6,15 +6,19 @@
 //! | `groups.rs` | gives stopped groups their commits in the cluster's own offsets |
 //! | `clean.rs` | replaces the records of a partition by those that clients of Pointsman get |
 //! | `checkpoint.rs` | remembers on the cluster how far that is |
+//! | `readback.rs` | checks that the copy is still whole |
+//! | `unfit.rs` | finds unfit topics by the stored state, for the last step |
 //! | `finish.rs` | removes Pointsman's topics and adaptations, when it has stopped |
 
 mod checkpoint;
 mod clean;
 pub mod finish;
 mod groups;
+mod readback;
 pub(crate) mod report;
 mod site;
 mod topics;
+mod unfit;
 
 use super::chain::ServedChain;
 use crate::{
@@ -96,7 +100,7 @@ async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
     }
     if order.clean && !order.dry_run {
         for topic in &names {
-            Box::pin(clean::run(site, topic)).await?;
+            Box::pin(clean::run(site, topic, order.accept_loss)).await?;
         }
     }
     if !order.groups.is_empty() {

@@ -13,6 +13,8 @@ pub(crate) struct Order {
     pub(crate) dry_run: bool,
     /// Give the named topics a clean copy where they need one. Their applications must be stopped.
     pub(crate) clean: bool,
+    /// Finish a clean copy although the topic has lost records since it began.
+    pub(crate) accept_loss: bool,
     /// Only these topics; default: all.
     pub(crate) topics: BTreeSet<Arc<str>>,
     /// Only these groups, and the topics in which they have committed; default: all.

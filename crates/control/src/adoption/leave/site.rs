@@ -47,11 +47,14 @@ pub(super) struct Patience(Instant);
 
 /// Awaits a request again after a transient fault. An async closure cannot promise that its future is `Send`.
 macro_rules! retried {
-    ($site:expr, $request:expr) => {{
+    ($site:ident, $request:expr) => {
+        retried!(on $site.chain.active, $request)
+    };
+    (on $side:expr, $request:expr) => {{
         let patience = $crate::adoption::leave::site::Patience::begin();
         loop {
             match $request.await {
-                Err(fault) if patience.allows(&fault, &$site.chain.active).await => {}
+                Err(fault) if patience.allows(&fault, &$side).await => {}
                 result => break result,
             }
         }
@@ -102,17 +105,13 @@ impl<'a> Site<'a> {
         retried!(self, offsets(&mut self.brokers, log))
     }
 
-    /// Fetches from an offset on. Returns what `open` makes of that, and the offset to fetch next.
     pub(super) async fn read<T: Send + 'static>(
         &mut self,
         (log, from): (&Log, i64),
         only_committed: bool,
         open: impl FnOnce(&Fetched) -> Result<T, BadBatch> + Send + 'static,
     ) -> Result<(T, i64), Fault> {
-        let (fetched, next) = retried!(self, fetch(&mut self.brokers, log, from, only_committed))?;
-        // Decompression must not delay the tasks that decide.
-        let opened = spawn_blocking(move || open(&fetched)).await;
-        Ok((opened.map_err(|error| Fault::Lasting(error.to_string()))??, next))
+        read(&mut self.brokers, (log, from), only_committed, open).await
     }
 
     /// What the cluster itself has of a group.
@@ -143,6 +142,20 @@ pub(super) async fn offsets(brokers: &mut Brokers, log: &Log) -> Result<Range<i6
     found.ok_or_else(|| {
         brokers.side.transient(&format!("no leader reports the offsets of {}:{}", log.0, log.1))
     })
+}
+
+/// Fetches from an offset on. Returns what `open` makes of that, and the offset to fetch next.
+pub(super) async fn read<T: Send + 'static>(
+    brokers: &mut Brokers,
+    (log, from): (&Log, i64),
+    only_committed: bool,
+    open: impl FnOnce(&Fetched) -> Result<T, BadBatch> + Send + 'static,
+) -> Result<(T, i64), Fault> {
+    let side = brokers.side.clone();
+    let (fetched, next) = retried!(on side, fetch(brokers, log, from, only_committed))?;
+    // Decompression must not delay the tasks that decide.
+    let opened = spawn_blocking(move || open(&fetched)).await;
+    Ok((opened.map_err(|error| Fault::Lasting(error.to_string()))??, next))
 }
 
 async fn fetch(

@@ -3,10 +3,13 @@
 use super::{
     checkpoint::Checkpoint,
     report::{TopicReport, TopicState},
-    site::Site,
+    site::{self, Site},
 };
-use crate::{kafka::Log, replication::Fault};
-use pointsman_core::log::{OPEN, Places, Stage, copy::Original};
+use crate::{
+    kafka::Log,
+    replication::{Brokers, Fault},
+};
+use pointsman_core::log::{self, ClusterId, OPEN, Places, Stage, copy::Original};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 /// For each unfit partition: the offset from which on a direct reader gets what a client of Pointsman gets.
@@ -43,7 +46,7 @@ pub(super) async fn inspect(
         (TopicState::Fit, originals.iter().all(|original| original.has_same_offsets));
     for (log, original) in logs.into_iter().zip(originals) {
         let (fillers, after_fillers) =
-            fillers(site, &log, original.offsets.start..original.copies_end).await?;
+            fillers(&mut site.brokers, &log, original.offsets.start..original.copies_end).await?;
         report.fillers += fillers;
         report.hidden += original.hidden().map(|hidden| hidden.end.abs_diff(hidden.start)).sum::<u64>();
         let mut fit_from = after_fillers.max(original.hidden().last().map(|hidden| hidden.end));
@@ -64,12 +67,8 @@ pub(super) async fn inspect(
 /// Why the active cluster may lack records of a partition.
 fn obstacle(site: &Site<'_>, key @ (topic, index): &Log) -> Option<String> {
     let (chain, log) = (site.chain, site.log(key));
-    let is_late =
-        |standby| matches!(log.places(standby).map(Places::stage), Some(Stage::Late(_) | Stage::Foreign(_)));
-    let is_awaited =
-        |standby| !log.is_replicated() && log.end_on(standby).is_some() && !chain.logs.is_reachable(standby);
-    if let Some(standby) = chain.standbys.iter().find(|standby| is_late(standby.id) || is_awaited(standby.id))
-    {
+    let is_late = |standby| may_have_late(&log, standby, chain.logs.is_reachable(standby));
+    if let Some(standby) = chain.standbys.iter().find(|standby| is_late(standby.id)) {
         let name = &standby.cluster.name;
         return Some(format!(
             "{name} may have late records: wait until it has rejoined, or remove it from the chain and lose them"
@@ -86,22 +85,30 @@ fn obstacle(site: &Site<'_>, key @ (topic, index): &Log) -> Option<String> {
     })
 }
 
+pub(super) fn may_have_late(log: &log::Log, standby: ClusterId, is_live: bool) -> bool {
+    let is_awaited = !log.is_replicated() && log.end_on(standby).is_some() && !is_live;
+    is_awaited || matches!(log.places(standby).map(Places::stage), Some(Stage::Late(_) | Stage::Foreign(_)))
+}
+
 /// The number of fillers among these offsets, and the offset after the last one.
-async fn fillers(
-    site: &mut Site<'_>,
+pub(super) async fn fillers(
+    brokers: &mut Brokers,
     log: &Log,
     mut offsets: Range<i64>,
 ) -> Result<(u64, Option<i64>), Fault> {
     // The copy of a plain topic takes one Fetch for each run.
     while !offsets.is_empty() {
-        match site.read((log, offsets.end - 1), false, |fetched| Ok(fetched.plain_run_start())).await? {
+        match site::read(brokers, (log, offsets.end - 1), false, |fetched| Ok(fetched.plain_run_start()))
+            .await?
+        {
             (Some(start), _) if start < offsets.end => offsets.end = start,
             _ => break,
         }
     }
     let (mut count, mut after) = (0, None);
     while let Some(from) = offsets.next() {
-        let (found, next) = site.read((log, from), false, move |fetched| fetched.fillers(from)).await?;
+        let (found, next) =
+            site::read(brokers, (log, from), false, move |fetched| fetched.fillers(from)).await?;
         count += found.len() as u64;
         (after, offsets.start) = (found.last().map(|last| last + 1).or(after), next);
     }

@@ -94,8 +94,7 @@ impl Original {
         mut visit: impl FnMut(&FetchedBatch<'_>, &Record<'_>) -> Result<(), BadBatch>,
     ) -> Result<(), BadBatch> {
         // A finished copy has deleted its own first offset.
-        let is_abandoned =
-            |batch: &FetchedBatch<'_>| run::clean_base(&batch.header) >= Some(self.offsets.start);
+        let is_abandoned = |batch: &FetchedBatch<'_>| batch.clean_base() >= Some(self.offsets.start);
         let is_shown = |offset| {
             (from..self.offsets.end).contains(&offset)
                 && self.shown.iter().any(|shown| shown.contains(&offset))
@@ -106,6 +105,13 @@ impl Original {
             })?;
         }
         Ok(())
+    }
+}
+
+impl FetchedBatch<'_> {
+    /// If it belongs to a clean copy: the offset at which that begins.
+    pub fn clean_base(&self) -> Option<i64> {
+        run::clean_base(&self.header)
     }
 }
 
