@@ -109,6 +109,7 @@ const RARE: &[Case] = &[
         |usual| Setup { has_transactions: true, ..world(usual) },
         &[Step::of(Event::LoseCommitAnswer).pause(0), SWITCH],
     ),
+    case("commit-in-doubt-at-a-switch", long_transactions, &[Step::of(Event::HideOutcomes).pause(3_500), SWITCH]),
     case(
         "migration-after-a-failback",
         |usual| Setup { is_replicated: false, fails_back: true, ..crossed(usual) },
@@ -158,6 +159,11 @@ const WORLD: &[Case] = &[
         &[EXPIRE.pause(8_000), KILL, change(Change::Retention(At::Pointsman, LONG)), RETURN, SWITCH],
     ),
     case("retention-is-refused", world, &[EXPIRE.pause(8_000), change(Change::RefusedRetention), DESTROY]),
+    case(
+        "retention-is-refused-after-an-election",
+        |usual| Setup { brokers: 1, ..world(usual) },
+        &[EXPIRE.pause(2_000), SWITCH, change(Change::DeepElection).pause(200), KILL.pause(1_200), RETURN.pause(1_300), change(Change::RefusedRetention).pause(6_000)],
+    ),
     case(
         "standby-gets-a-short-retention",
         world,

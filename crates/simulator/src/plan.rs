@@ -62,6 +62,8 @@ pub(crate) enum Event {
     Sleep(&'static str, Duration),
     /// The producer does not get the answer to its next commit, and sends that again a little later.
     LoseCommitAnswer,
+    /// The active cluster ends transactions, and answers with an error that clients retry.
+    HideOutcomes,
     /// A topic gets its first records, and the standby refuses just the first batch of their copy.
     RefuseFirstCopy,
     /// The active cluster fails in part, and is repaired when the chain has left it.

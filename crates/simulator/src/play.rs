@@ -177,6 +177,7 @@ impl Play {
                 self.note(promises::Event::Connections, Scope::All, sys::now());
                 Ok(())
             }
+            Event::HideOutcomes => self.hide_outcomes(step),
             Event::World(change) => self.change(change, step),
             Event::Impair(how) => self.impair(how, step),
             Event::StandStill => self.stand_still(),
@@ -239,19 +240,27 @@ impl Play {
         Ok(())
     }
 
+    fn hide_outcomes(&mut self, step: &Step) -> Result<(), String> {
+        let time = sys::now()..sys::now() + step.pause;
+        self.note_during(promises::Event::Connections, Scope::Payments, time, None);
+        self.alter_outcomes(pointsman_core::support::error::COORDINATOR_NOT_AVAILABLE, 1 << 30)
+    }
+
+    /// The active cluster carries out so many EndTxn requests, and answers with this error.
+    fn alter_outcomes(&mut self, code: i16, times: usize) -> Result<(), String> {
+        let fail = move |answer: &mut Struct| *answer = answer.clone().with("ErrorCode", code);
+        let (active, action) = (self.stage.active(0)?, Action::Alter(Arc::new(fail)));
+        self.stage.inject(active, Injected { api: ApiKey::END_TXN.0, broker: None, times, action });
+        Ok(())
+    }
+
     fn plant(&mut self, plant: Plant) -> Result<(), String> {
         match plant {
             Plant::Duplicate => {
                 let record = self.applications.first_record(&self.orders);
                 self.stage.write_at(self.stage.setup.bootstrap(), &self.orders.name, record);
             }
-            Plant::Error => {
-                let fail =
-                    |answer: &mut Struct| *answer = answer.clone().with("ErrorCode", INVALID_TXN_STATE);
-                let (active, action) = (self.stage.active(0)?, Action::Alter(Arc::new(fail)));
-                self.stage
-                    .inject(active, Injected { api: ApiKey::END_TXN.0, broker: None, times: 1, action });
-            }
+            Plant::Error => self.alter_outcomes(INVALID_TXN_STATE, 1)?,
             Plant::Pause => self.stage.machine.freeze(READERS, HISTORY),
             Plant::Expiry => {
                 self.stage.setup.clusters().for_each(|name| self.stage.cluster(name).expire(i64::MAX));

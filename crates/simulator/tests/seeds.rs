@@ -84,6 +84,7 @@ fn rare_coincidences_have_no_violation() {
         "standby-fails-after-its-return",
         "migration-after-a-failback",
         "commit-resent-after-a-switch",
+        "commit-in-doubt-at-a-switch",
         "new-values-meet-late-ones",
     ] {
         simulate(&format!("--case {case} --seeds 0..2"));
@@ -134,6 +135,7 @@ fn no_change_on_the_clusters_has_a_violation() {
         "retention-is-raised",
         "retention-raised-in-an-outage",
         "retention-is-refused",
+        "retention-is-refused-after-an-election",
         "standby-gets-a-short-retention",
         "defaults-are-raised",
         "standby-gets-a-short-default",
