@@ -458,13 +458,26 @@ impl Lane {
         for ((batches, cursors), mut answer) in requests.into_iter().zip(cursors).zip(answers) {
             for ((log, batch), cursor) in batches.into_iter().zip(cursors) {
                 let answer = answer.remove(&log);
-                if let Some(Err(CallError::Code { code, .. })) = &answer {
-                    self.note_refusal(&log, *code, batch.len());
+                match &answer {
+                    Some(Err(CallError::Code { code, .. })) => self.note_refusal(&log, *code, batch.len()),
+                    Some(Ok(offset)) => self.note_offset(&log, &batch, *offset, cursor),
+                    _ => {}
                 }
                 self.take_answer(&log, answer, cursor);
             }
         }
         Ok(())
+    }
+
+    /// A producer that resends a batch after a failover has to find it, also if it lies behind its place.
+    fn note_offset(&self, log: &Log, batch: &[u8], offset: i64, after: Cursor) {
+        let around = &self.link.around;
+        let Some((header, producers)) = BatchHeader::parse(batch).zip(around.producers.as_ref()) else { return };
+        let meant = after.offset - i64::from(header.last_offset_delta) - 1;
+        if offset > meant {
+            let numbers = meant + after.shift..after.offset + after.shift;
+            around.recent.note_misplaced((producers.term, log), &numbers, (self.link.target.id, offset));
+        }
     }
 
     /// The active cluster has accepted this batch once, so the survey adapts the standby's settings to it.

@@ -6,13 +6,16 @@ use crate::{
     Now,
     fleet::facts::{BatchSource, CopiedBatch, Fact},
     limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
-    log::{
+    log::{ClusterId, 
         Span,
         copy::{Fetched, Run},
     },
 };
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::{cmp::Reverse, collections::BTreeMap, sync::Mutex};
+use std::{ops::Range, cmp::Reverse, collections::BTreeMap, sync::Mutex};
+
+/// No term gets so high, and no [late](RecentBatches::late) one so low.
+const MISPLACED: u32 = 1 << 30;
 
 /// Those of one chain.
 #[derive(Debug, Default)]
@@ -70,6 +73,26 @@ impl RecentBatches {
         !term
     }
 
+    /// The same for batches that a standby has at other offsets than their place says. These offsets stand for their numbers.
+    pub fn misplaced(term: u32, standby: ClusterId) -> u32 {
+        MISPLACED | u32::from(standby.0) << u8::BITS | term & 0xff
+    }
+
+    /// Another writer has pushed the copy of these numbers to an offset of a standby. A failover before the repair serves it from there.
+    pub fn note_misplaced(&self, (term, partition): (u32, &Partition), numbers: &Range<i64>, (standby, offset): (ClusterId, i64)) {
+        let (mut table, mut found) = (lock(&self.table), Vec::new());
+        for ((own, producer, log), entry) in table.new.iter().chain(&table.old) {
+            let batches = entry.batches.iter().filter(|batch| (*own, log) == (term, partition) && numbers.contains(&batch.0));
+            let whole = batches.filter(|(number, (.., count))| number + i64::from(*count) <= numbers.end);
+            found.extend(whole.map(|batch| (*producer, *batch, entry.copied_at)));
+        }
+        for (producer, (number, batch), copied_at) in found {
+            let entry = table.entry((Self::misplaced(term, standby), producer, partition.clone()));
+            entry.add((offset + number - numbers.start, batch));
+            entry.copied_at = copied_at;
+        }
+    }
+
     /// The number of the batch with this epoch, first sequence and count of records.
     pub fn find(&self, source: &BatchSource, batch: (i16, i32, i32)) -> Option<i64> {
         let table = lock(&self.table);
@@ -90,7 +113,7 @@ impl RecentBatches {
         if std::mem::replace(&mut table.is_sealed, true) {
             return Vec::new();
         }
-        let all = table.new.iter().chain(&table.old).filter(|(source, _)| source.0 == term);
+        let all = table.new.iter().chain(&table.old).filter(|(source, _)| source.0 == term || source.0 & 0xff00_00ff == MISPLACED | term & 0xff);
         let mut own =
             Vec::from_iter(all.filter_map(|(source, of)| Some((of.copied_at?, source, &of.batches))));
         own.sort_by_key(|of| Reverse(of.0));

@@ -1,7 +1,7 @@
 //! The stage that recognises a resent batch whose first attempt was copied before a switch, with either kind of replication.
 
 use crate::{
-    log::{
+    log::{ClusterId, 
         Rule,
         synchronous::{Partition, RecentBatches},
     },
@@ -52,9 +52,12 @@ impl Session {
                 let batch = exchange.scan.partitions.get(at).filter(|batch| batch.refused.is_none())?;
                 let (producer, partition) =
                     (batch.producer?, (exchange.scan.topics[batch.topic].name.clone()?, batch.index));
-                let [copy, late] = copied_numbers(copied, &partition, (producer, count), cx)?;
-                let number =
-                    copy.filter(|number| self.has_kept(&partition, number + i64::from(count))).or(late)?;
+                let find = |key| noted_number(copied, key, &partition, (producer, count), cx);
+                let copy = find(copied.0).and_then(|number| match self.has_kept(&partition, number + i64::from(count)) {
+                    true => Some(number),
+                    false => misplaced_number(&partition, count, |standby| find(RecentBatches::misplaced(copied.0, standby)), cx),
+                });
+                let number = copy.or_else(|| find(RecentBatches::late(copied.0)))?;
                 Some((partition, number))
             });
             if let Some((duplicate, exchange)) = duplicate.zip(self.pipeline.get_mut(id)) {
@@ -65,21 +68,26 @@ impl Session {
     }
 }
 
-/// The number that the cluster of a former term has given a batch of so many records: if it was copied, and if it has come late.
-fn copied_numbers(
+/// The number at which the active cluster serves a misplaced copy of so many records. `offset`: where a cluster has got it.
+fn misplaced_number((topic, index): &Partition, count: i32, offset: impl Fn(ClusterId) -> Option<i64>, cx: &Context<'_>) -> Option<i64> {
+    let (open, closed) = cx.chain.one_log.as_ref()?.logs.get(topic, *index)?.spans().split_last()?;
+    let (offset, mut own) = (offset(open.cluster)?, closed.iter().filter(|span| span.cluster == open.cluster));
+    own.find(|span| span.real <= offset && offset + i64::from(count) <= span.end).map(|span| span.number(offset))
+}
+
+/// What is noted of a batch with so many records that the cluster of a former term has got. `key`: that term, or what stands for it.
+fn noted_number(
     (term, recent): (u32, &RecentBatches),
+    key: u32,
     partition: &Partition,
     (batch, count): (Producer, i32),
     cx: &Context<'_>,
-) -> Option<[Option<i64>; 2]> {
+) -> Option<i64> {
     let is_older = cx.active.producer_ids.is_of_another_term(batch.id) && !batch.is_transactional;
     let ids = (is_older && Rule::Resend.holds()).then(|| cx.active.producer_ids.in_term(term))?;
     let placement = cx.virtual_cluster.migrated().and_then(|all| all.get(&partition.0));
     let upstream = placement
         .map_or_else(|| ids.upstream(batch.id), |placement| ids.after_moves(batch.id, placement.moves));
-    Some([term, RecentBatches::late(term)].map(|term| {
-        let find = |id, sequence| recent.find(&(term, id, partition.clone()), (batch.epoch, sequence, count));
-        find(upstream, batch.sequence)
-            .or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
-    }))
+    let find = |id, sequence| recent.find(&(key, id, partition.clone()), (batch.epoch, sequence, count));
+    find(upstream, batch.sequence).or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
 }
