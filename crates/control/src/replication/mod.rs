@@ -7,6 +7,7 @@
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `replay.rs` | takes open transactions along at a planned switch |
+//! | `timeouts.rs` | looks up the time-outs of transactional producers after a restart |
 //! | `journal/` | keeps transactions whole, and open ones alive, over a failover |
 //! | `commits.rs` | copies committed offsets |
 //! | `access/` | copies ACLs and quotas |
@@ -50,6 +51,7 @@ pub(crate) mod standby;
 mod supervisor;
 mod survey;
 mod synchronous;
+mod timeouts;
 mod topics;
 pub(crate) mod verify;
 
@@ -97,6 +99,7 @@ impl Copier {
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(cuts::run(link.clone())));
         tasks.spawn(Box::pin(coordinators::run(link.clone())));
+        tasks.spawn(Box::pin(timeouts::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(Box::pin(former::run(link.clone())));
         tasks.spawn(Box::pin(verify::audit::run(link.clone())));

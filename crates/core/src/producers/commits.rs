@@ -28,6 +28,8 @@ const CAPACITY: usize = 10_000;
 /// Bytes for time-outs other than the default; beyond that another producer falls back to the default. The limit is in bytes because
 /// clients choose ids of up to 32 KiB, which are stored before a broker accepts them.
 const TIMEOUTS: usize = 8 << 20;
+/// Most ids whose time-outs wait to be looked up. So they take no more than [`TIMEOUTS`].
+const UNKNOWN_TIMEOUTS: usize = 256;
 /// What an entry takes beside its id.
 const TIMEOUT_ENTRY: usize = 60;
 /// `transaction.timeout.ms` of a producer whose own is not known: the default of all clients.
@@ -51,6 +53,8 @@ pub struct Commits {
 struct Timeouts {
     /// `transaction.timeout.ms` by transactional id.
     by_id: HashMap<Box<str>, i32>,
+    /// The transactional ids whose producers began before this process, each with its term.
+    unknown: VecDeque<(i64, Box<str>)>,
     bytes: usize,
 }
 
@@ -81,6 +85,19 @@ impl Commits {
     /// A producer's `transaction.timeout.ms`, as far as it is known.
     pub fn timeout(&self, transactional_id: &str) -> i32 {
         self.timeouts().by_id.get(transactional_id).copied().unwrap_or(DEFAULT_TIMEOUT_MS)
+    }
+
+    /// No instance has seen the InitProducerId of a producer, so only the coordinator of this term knows its time-out.
+    pub fn miss_timeout(&self, transactional_id: &str, term: i64) {
+        let unknown = &mut self.timeouts().unknown;
+        unknown.truncate(UNKNOWN_TIMEOUTS - 1);
+        unknown.push_front((term, transactional_id.into()));
+    }
+
+    /// Takes the oldest of those ids.
+    pub fn take_missed_timeout(&self, term: i64) -> Option<Box<str>> {
+        let unknown = &mut self.timeouts().unknown;
+        unknown.remove(unknown.iter().rposition(|(own, _)| *own == term)?).map(|(_, name)| name)
     }
 
     /// Restores the commits that were in doubt before a restart.

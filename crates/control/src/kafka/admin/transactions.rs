@@ -136,6 +136,18 @@ impl Admin<'_> {
         Ok(found.map(|found| found.i16("ProducerEpoch")).filter(|epoch| epochs.contains(epoch)))
     }
 
+    /// `transaction.timeout.ms` of the last producer of a transactional id; `None`: the coordinator will not tell.
+    pub(crate) async fn transaction_timeout(&mut self, id: &str) -> Result<Option<i32>, CallError> {
+        if !self.lists_transactions() {
+            return Ok(None);
+        }
+        let request = Struct::new().with("TransactionalIds", strings(&[id]));
+        match self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await {
+            Err(CallError::Code { code: ID_NOT_FOUND | DENIED, .. }) => Ok(None),
+            described => Ok(described?.structs("TransactionStates").next().map(|found| found.i32("TransactionTimeoutMs"))),
+        }
+    }
+
     /// `None`: the transactional id has another producer id, or another state.
     async fn describe_transaction(
         &mut self,
