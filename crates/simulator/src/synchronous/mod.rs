@@ -206,8 +206,10 @@ impl Day {
     /// If the standby may not take all topics over, the lost cluster has to return.
     fn await_failover(&mut self, must: bool) -> Result<(), String> {
         let standby = self.clusters[1];
-        let chain =
-            self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain))?;
+        // After a crash the history can lack the entry that has closed the chain.
+let decided_by = sys::now() + PATIENCE / 4;
+let stays_blocked = |chain: &Value| sys::now() > decided_by && chain["active"].is_null() && chain["one_log"]["synchronous"]["failover_blocked"] == true;
+let chain = self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain) || stays_blocked(chain))?;
         if chain["active"] == standby {
             self.clusters.reverse();
             self.failovers += 1;

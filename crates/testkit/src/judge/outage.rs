@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::promises::{Effect, Promise};
+use super::promises::{COPIED_WITHIN, Event, Mode, Effect, Promise};
 use super::{Copied, Incident, Reader, Topic, Write, Writer};
 
 /// The end of a lost log is known from a poll each second. Nobody can wait for the records behind it.
@@ -35,6 +35,8 @@ pub(super) struct Outage<'a> {
     pub(super) last_answer: Duration,
     /// With replication: what the standby had at the loss.
     copied: Option<&'a Copied>,
+    /// The switch of a scattered log has just hidden the standby's old spans. Brokers still hold those records, but they are no copy.
+    is_copying_anew: bool,
     /// The readers that ran at the loss, as they were then.
     running: Vec<Progress<'a>>,
     /// The readers that started from the beginning during the outage, as they were at its end.
@@ -56,11 +58,15 @@ impl<'a> Outage<'a> {
         let time = incident.time.start..loss.until;
         let running = topic.readers.iter().filter(|reader| reader.started < time.start);
         let starting = topic.readers.iter().filter(|r| time.contains(&r.started) && !r.starts_at_end);
+        let is_recent_switch = |other: &Incident| {
+            (other.event, other.mode) == (Event::Switch, Mode::FirstCopy) && (other.time.start..other.time.end + 2 * COPIED_WITHIN).contains(&time.start)
+        };
         Some(Self {
             promise: incident.promise(),
             failover: incident.time.clone(),
             is_final: loss.is_final,
             copied: topic.copies.iter().rfind(|copied| copied.at <= time.start),
+            is_copying_anew: topic.incidents.iter().any(is_recent_switch),
             last_answer: time.start + delay,
             running: running
                 .map(|reader| Progress::new(reader, time.start, ids).rewound(time.start, ids))
@@ -84,8 +90,8 @@ impl<'a> Outage<'a> {
             || self.running.iter().any(was_needed)
             || (is_tail && !self.starting.iter().any(has_skipped));
         let is_unread = self.promise.allows(Effect::UnreadLate) && self.may_hold(write) && may_move;
-        at >= self.time.start
-            && (is_unread || (self.promise.allows(Effect::UncopiedLate) && self.may_strand(write)))
+        let is_uncopied = self.may_strand(write) || (self.is_copying_anew && self.may_hold(write));
+at >= self.time.start && (is_unread || (self.promise.allows(Effect::UncopiedLate) && is_uncopied))
     }
 
     /// How many further offsets a record may have got by this time. A moved one has others on each siding.
