@@ -109,7 +109,11 @@ const RARE: &[Case] = &[
         |usual| Setup { has_transactions: true, ..world(usual) },
         &[Step::of(Event::LoseCommitAnswer).pause(0), SWITCH],
     ),
-    case("commit-in-doubt-at-a-switch", long_transactions, &[Step::of(Event::HideOutcomes).pause(3_500), SWITCH]),
+    case(
+        "commit-in-doubt-at-a-switch",
+        long_transactions,
+        &[Step::of(Event::HideOutcomes).pause(3_500), SWITCH],
+    ),
     case(
         "migration-after-a-failback",
         |usual| Setup { is_replicated: false, fails_back: true, ..crossed(usual) },
@@ -162,7 +166,14 @@ const WORLD: &[Case] = &[
     case(
         "retention-is-refused-after-an-election",
         |usual| Setup { brokers: 1, ..world(usual) },
-        &[EXPIRE.pause(2_000), SWITCH, change(Change::DeepElection).pause(200), KILL.pause(1_200), RETURN.pause(1_300), change(Change::RefusedRetention).pause(6_000)],
+        &[
+            EXPIRE.pause(2_000),
+            SWITCH,
+            change(Change::DeepElection).pause(200),
+            KILL.pause(1_200),
+            RETURN.pause(1_300),
+            change(Change::RefusedRetention).pause(6_000),
+        ],
     ),
     case(
         "standby-gets-a-short-retention",

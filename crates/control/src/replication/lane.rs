@@ -472,7 +472,9 @@ impl Lane {
     /// A producer that resends a batch after a failover has to find it, also if it lies behind its place.
     fn note_offset(&self, log: &Log, batch: &[u8], offset: i64, after: Cursor) {
         let around = &self.link.around;
-        let Some((header, producers)) = BatchHeader::parse(batch).zip(around.producers.as_ref()) else { return };
+        let Some((header, producers)) = BatchHeader::parse(batch).zip(around.producers.as_ref()) else {
+            return;
+        };
         let meant = after.offset - i64::from(header.last_offset_delta) - 1;
         if offset > meant {
             let numbers = meant + after.shift..after.offset + after.shift;

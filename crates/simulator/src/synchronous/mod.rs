@@ -207,9 +207,15 @@ impl Day {
     fn await_failover(&mut self, must: bool) -> Result<(), String> {
         let standby = self.clusters[1];
         // After a crash the history can lack the entry that has closed the chain.
-let decided_by = sys::now() + PATIENCE / 4;
-let stays_blocked = |chain: &Value| sys::now() > decided_by && chain["active"].is_null() && chain["one_log"]["synchronous"]["failover_blocked"] == true;
-let chain = self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain) || stays_blocked(chain))?;
+        let decided_by = sys::now() + PATIENCE / 4;
+        let stays_blocked = |chain: &Value| {
+            sys::now() > decided_by
+                && chain["active"].is_null()
+                && chain["one_log"]["synchronous"]["failover_blocked"] == true
+        };
+        let chain = self.wait("nothing is decided", |chain| {
+            chain["active"] == standby || is_closed(chain) || stays_blocked(chain)
+        })?;
         if chain["active"] == standby {
             self.clusters.reverse();
             self.failovers += 1;

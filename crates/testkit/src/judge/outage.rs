@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::promises::{COPIED_WITHIN, Event, Mode, Effect, Promise};
+use super::promises::{COPIED_WITHIN, Effect, Event, Mode, Promise};
 use super::{Copied, Incident, Reader, Topic, Write, Writer};
 
 /// The end of a lost log is known from a poll each second. Nobody can wait for the records behind it.
@@ -59,7 +59,8 @@ impl<'a> Outage<'a> {
         let running = topic.readers.iter().filter(|reader| reader.started < time.start);
         let starting = topic.readers.iter().filter(|r| time.contains(&r.started) && !r.starts_at_end);
         let is_recent_switch = |other: &Incident| {
-            (other.event, other.mode) == (Event::Switch, Mode::FirstCopy) && (other.time.start..other.time.end + 2 * COPIED_WITHIN).contains(&time.start)
+            (other.event, other.mode) == (Event::Switch, Mode::FirstCopy)
+                && (other.time.start..other.time.end + 2 * COPIED_WITHIN).contains(&time.start)
         };
         Some(Self {
             promise: incident.promise(),
@@ -91,7 +92,7 @@ impl<'a> Outage<'a> {
             || (is_tail && !self.starting.iter().any(has_skipped));
         let is_unread = self.promise.allows(Effect::UnreadLate) && self.may_hold(write) && may_move;
         let is_uncopied = self.may_strand(write) || (self.is_copying_anew && self.may_hold(write));
-at >= self.time.start && (is_unread || (self.promise.allows(Effect::UncopiedLate) && is_uncopied))
+        at >= self.time.start && (is_unread || (self.promise.allows(Effect::UncopiedLate) && is_uncopied))
     }
 
     /// How many further offsets a record may have got by this time. A moved one has others on each siding.

@@ -144,7 +144,10 @@ impl Admin<'_> {
         let request = Struct::new().with("TransactionalIds", strings(&[id]));
         match self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await {
             Err(CallError::Code { code: ID_NOT_FOUND | DENIED, .. }) => Ok(None),
-            described => Ok(described?.structs("TransactionStates").next().map(|found| found.i32("TransactionTimeoutMs"))),
+            described => Ok(described?
+                .structs("TransactionStates")
+                .next()
+                .map(|found| found.i32("TransactionTimeoutMs"))),
         }
     }
 

@@ -6,13 +6,13 @@ use crate::{
     Now,
     fleet::facts::{BatchSource, CopiedBatch, Fact},
     limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
-    log::{ClusterId, 
-        Span,
+    log::{
+        ClusterId, Span,
         copy::{Fetched, Run},
     },
 };
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::{ops::Range, cmp::Reverse, collections::BTreeMap, sync::Mutex};
+use std::{cmp::Reverse, collections::BTreeMap, ops::Range, sync::Mutex};
 
 /// No term gets so high, and no [late](RecentBatches::late) one so low.
 const MISPLACED: u32 = 1 << 30;
@@ -79,10 +79,18 @@ impl RecentBatches {
     }
 
     /// Another writer has pushed the copy of these numbers to an offset of a standby. A failover before the repair serves it from there.
-    pub fn note_misplaced(&self, (term, partition): (u32, &Partition), numbers: &Range<i64>, (standby, offset): (ClusterId, i64)) {
+    pub fn note_misplaced(
+        &self,
+        (term, partition): (u32, &Partition),
+        numbers: &Range<i64>,
+        (standby, offset): (ClusterId, i64),
+    ) {
         let (mut table, mut found) = (lock(&self.table), Vec::new());
         for ((own, producer, log), entry) in table.new.iter().chain(&table.old) {
-            let batches = entry.batches.iter().filter(|batch| (*own, log) == (term, partition) && numbers.contains(&batch.0));
+            let batches = entry
+                .batches
+                .iter()
+                .filter(|batch| (*own, log) == (term, partition) && numbers.contains(&batch.0));
             let whole = batches.filter(|(number, (.., count))| number + i64::from(*count) <= numbers.end);
             found.extend(whole.map(|batch| (*producer, *batch, entry.copied_at)));
         }
@@ -113,7 +121,11 @@ impl RecentBatches {
         if std::mem::replace(&mut table.is_sealed, true) {
             return Vec::new();
         }
-        let all = table.new.iter().chain(&table.old).filter(|(source, _)| source.0 == term || source.0 & 0xff00_00ff == MISPLACED | term & 0xff);
+        let all = table
+            .new
+            .iter()
+            .chain(&table.old)
+            .filter(|(source, _)| source.0 == term || source.0 & 0xff00_00ff == MISPLACED | term & 0xff);
         let mut own =
             Vec::from_iter(all.filter_map(|(source, of)| Some((of.copied_at?, source, &of.batches))));
         own.sort_by_key(|of| Reverse(of.0));

@@ -375,7 +375,9 @@ impl Session {
         }
         // TxnOffsetCommit goes to the coordinator of its group.
         if key != ApiKey::TXN_OFFSET_COMMIT {
-            if producer.is_some_and(|producer| key != ApiKey::INIT_PRODUCER_ID && commits.holders.name(producer).is_none()) {
+            if producer.is_some_and(|producer| {
+                key != ApiKey::INIT_PRODUCER_ID && commits.holders.name(producer).is_none()
+            }) {
                 commits.miss_timeout(name, ids.term());
             }
             let timeout = u64::try_from(commits.timeout(name)).unwrap_or(0);

@@ -1,8 +1,8 @@
 //! The stage that recognises a resent batch whose first attempt was copied before a switch, with either kind of replication.
 
 use crate::{
-    log::{ClusterId, 
-        Rule,
+    log::{
+        ClusterId, Rule,
         synchronous::{Partition, RecentBatches},
     },
     producers::{openings::opening_id, order_guard::Producer},
@@ -53,9 +53,16 @@ impl Session {
                 let (producer, partition) =
                     (batch.producer?, (exchange.scan.topics[batch.topic].name.clone()?, batch.index));
                 let find = |key| noted_number(copied, key, &partition, (producer, count), cx);
-                let copy = find(copied.0).and_then(|number| match self.has_kept(&partition, number + i64::from(count)) {
-                    true => Some(number),
-                    false => misplaced_number(&partition, count, |standby| find(RecentBatches::misplaced(copied.0, standby)), cx),
+                let copy = find(copied.0).and_then(|number| {
+                    match self.has_kept(&partition, number + i64::from(count)) {
+                        true => Some(number),
+                        false => misplaced_number(
+                            &partition,
+                            count,
+                            |standby| find(RecentBatches::misplaced(copied.0, standby)),
+                            cx,
+                        ),
+                    }
                 });
                 let number = copy.or_else(|| find(RecentBatches::late(copied.0)))?;
                 Some((partition, number))
@@ -69,10 +76,17 @@ impl Session {
 }
 
 /// The number at which the active cluster serves a misplaced copy of so many records. `offset`: where a cluster has got it.
-fn misplaced_number((topic, index): &Partition, count: i32, offset: impl Fn(ClusterId) -> Option<i64>, cx: &Context<'_>) -> Option<i64> {
+fn misplaced_number(
+    (topic, index): &Partition,
+    count: i32,
+    offset: impl Fn(ClusterId) -> Option<i64>,
+    cx: &Context<'_>,
+) -> Option<i64> {
     let (open, closed) = cx.chain.one_log.as_ref()?.logs.get(topic, *index)?.spans().split_last()?;
-    let (offset, mut own) = (offset(open.cluster)?, closed.iter().filter(|span| span.cluster == open.cluster));
-    own.find(|span| span.real <= offset && offset + i64::from(count) <= span.end).map(|span| span.number(offset))
+    let (offset, mut own) =
+        (offset(open.cluster)?, closed.iter().filter(|span| span.cluster == open.cluster));
+    own.find(|span| span.real <= offset && offset + i64::from(count) <= span.end)
+        .map(|span| span.number(offset))
 }
 
 /// What is noted of a batch with so many records that the cluster of a former term has got. `key`: that term, or what stands for it.
