@@ -1,4 +1,5 @@
 //! Files must not import each other in a circle. A module and those below it may: that is how Rust modules are built.
+//! The same holds for the top-level folders of `control`; those of `core` are layers.
 
 use super::{
     Faults, File,
@@ -7,11 +8,30 @@ use super::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Directories that are checked, each of which is the root of a crate.
-const CRATES: [&str; 4] =
-    ["crates/control/src/", "crates/core/src/", "crates/net/src/", "crates/socket/src/"];
+const CRATES: [&str; 4] = [CONTROL, "crates/core/src/", "crates/net/src/", "crates/socket/src/"];
+
+const CONTROL: &str = "crates/control/src/";
 
 pub(super) fn check(files: &[File]) -> Faults {
-    CRATES.iter().flat_map(|root| circles(root, files)).collect()
+    CRATES.iter().flat_map(|root| circles(root, files)).chain(folder_circles(CONTROL, files)).collect()
+}
+
+fn folder_circles(root: &str, files: &[File]) -> Faults {
+    let all = Imports::of(root, files);
+    let folders: BTreeMap<&Module, Module> =
+        all.by_module.keys().map(|module| (module, module.iter().take(1).cloned().collect())).collect();
+    let mut imports: BTreeMap<&Module, BTreeSet<&Module>> = BTreeMap::new();
+    for (module, others) in &all.by_module {
+        let own = &folders[module];
+        let others = others.iter().map(|other| &folders[other]);
+        imports.entry(own).or_default().extend(others.filter(|other| *other != own && !other.is_empty()));
+    }
+    let in_circle = imports.keys().copied().filter(|folder| reach(folder, &imports).contains(*folder));
+    let names = Vec::from_iter(in_circle.map(|folder| folder.concat())).join(", ");
+    if names.is_empty() {
+        return Faults::new();
+    }
+    vec![format!("{root}: {names} import each other in a circle: move what they share to the lower one")]
 }
 
 fn circles(root: &str, files: &[File]) -> Faults {
@@ -62,6 +82,16 @@ mod tests {
         assert_eq!(faults(&[a, b, ("c.rs", "//! Uses nothing.\n")]), 0);
         assert_eq!(faults(&[a, b, ("c.rs", "fn c() { super::a::a() }\n")]), 1);
         assert_eq!(faults(&[a, b, ("c.rs", "#[cfg(test)]\nmod tests {\n    use super::a;\n}\n")]), 0);
+    }
+
+    #[test]
+    fn folders_must_not_import_each_other_through_different_files() {
+        let faults = |last: &str| {
+            let texts =
+                [("a/x.rs", "use crate::b::x::X;\n"), ("a/y.rs", ""), ("b/x.rs", ""), ("b/y.rs", last)];
+            check(&texts.map(|(name, text)| file(&format!("{CONTROL}{name}"), text))).len()
+        };
+        assert_eq!(["use super::x::X;\n", "use crate::a::y::Y;\n"].map(faults), [0, 1]);
     }
 
     #[test]

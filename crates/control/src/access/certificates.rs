@@ -1,6 +1,5 @@
 //! Certificates and revocation lists in the configuration: whether they are valid, and whether clients accept them.
 
-use crate::handle::Handle;
 use pointsman_core::{
     config::{ClientTls, Config, ConfigError, ListenerTls, ProbeKind, VirtualClusterConfig, fault_at},
     observe::status::CertificateStatus,
@@ -13,7 +12,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-const DAY: Duration = Duration::from_secs(86_400);
+pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 /// A certificate should be renewed this long before it expires, or in the last third of a shorter lifetime.
 const SOON: Duration = Duration::from_secs(30 * 86_400);
 
@@ -215,15 +214,6 @@ fn unnamed(virtual_cluster: &VirtualClusterConfig) -> Option<(String, String)> {
         format!("{} is not for `{first}`{others}, where clients connect", tls.cert_file.display()),
         "get a certificate with these names, or change `advertise` or `listen`".into(),
     ))
-}
-
-/// Logs the warnings once a day. Starts and reloads log them too.
-pub(crate) async fn remind(handle: Handle) {
-    loop {
-        tokio::time::sleep(DAY).await;
-        let Ok(status) = handle.status().await else { return };
-        warnings(&status.certificates).for_each(|warning| tracing::warn!("{warning}"));
-    }
 }
 
 #[cfg(test)]

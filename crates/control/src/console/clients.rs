@@ -1,7 +1,7 @@
 //! The list of connected clients. Connections with the same client id, principal and address are one client.
 
 use super::query::{Accepted, Query, Source};
-use crate::{handle::lists::Others, prometheus::AllMetrics};
+use crate::{handle::lists::Others, metrics::AllMetrics};
 use pointsman_core::{
     limits::LIST_NAMES,
     observe::{

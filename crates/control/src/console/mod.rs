@@ -19,7 +19,7 @@ pub(crate) mod topics;
 pub(crate) mod traffic;
 pub(crate) mod users;
 
-use crate::{clock::Clock, handle::Handle, prometheus::AllMetrics, state};
+use crate::{clock::Clock, handle::Handle, metrics::AllMetrics, state};
 use pointsman_core::{config::StateConfig, snapshot::Snapshot};
 use recorder::Recorder;
 use std::{

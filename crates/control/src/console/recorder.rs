@@ -6,7 +6,7 @@ use super::{
     timelines::{Timeline, Timelines, steps},
     traffic::{Traffic, millis},
 };
-use crate::{clock::Clock, handle::Handle, prometheus::AllMetrics};
+use crate::{clock::Clock, handle::Handle, metrics::AllMetrics};
 use pointsman_core::{
     Now,
     failover::Reason,

@@ -1,6 +1,6 @@
 //! Closed connections and advice as rows that the instances of a fleet can send each other.
 
-use crate::prometheus::AllMetrics;
+use crate::metrics::AllMetrics;
 use pointsman_core::{observe::closed::Closed, traffic::advice::Advice};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

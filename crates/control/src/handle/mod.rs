@@ -2,6 +2,7 @@
 
 pub(crate) mod lists;
 pub mod preview;
+pub(crate) mod served;
 pub mod topic_offsets;
 
 use crate::{
@@ -40,7 +41,7 @@ pub enum Request {
     /// The standbys to which a virtual cluster copies its records. `None`: there is no such virtual cluster.
     Copies(Arc<str>, oneshot::Sender<Option<Copies>>),
     /// The chains with one log that a cluster serves now.
-    Served(oneshot::Sender<Vec<crate::adoption::chain::ServedChain>>),
+    Served(oneshot::Sender<Vec<crate::handle::served::ServedChain>>),
     /// Polls the topics of a cluster. The answer comes after that.
     PollTopics(Arc<str>, oneshot::Sender<()>),
     /// The snapshot that was published last.

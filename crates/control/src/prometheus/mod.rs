@@ -16,6 +16,7 @@ mod samples;
 mod text;
 mod traffic;
 
+pub use crate::metrics::AllMetrics;
 use apis::{apis, latency};
 use chains::{
     active, chains, differences, drains, last_switch, lost, read_again, stranded, switches, uncopied, unread,
@@ -31,9 +32,6 @@ use samples::{
 };
 use std::sync::{Arc, atomic::Ordering};
 use text::{Page, count, flag, number};
-
-/// The counters of every virtual cluster, by name.
-pub type AllMetrics = Vec<(Arc<str>, Arc<VirtualClusterMetrics>)>;
 
 /// A metric family.
 #[derive(Debug)]

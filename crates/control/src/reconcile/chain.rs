@@ -43,7 +43,7 @@ pub(crate) struct Chain {
     pub(crate) machine: Machine,
     pub(crate) handover: Handover,
     pub(super) outage: PartialOutage,
-    pub(super) direct: crate::adoption::chain::DirectCell,
+    pub(super) direct: crate::handle::served::DirectCell,
     /// Only in passthrough mode.
     pub(crate) passthrough: Option<Passthrough>,
     /// Only with [`Positions::OneLog`].

@@ -1,6 +1,6 @@
 //! Reports snapshots to the time lines of switches.
 
-use crate::prometheus::AllMetrics;
+use crate::metrics::AllMetrics;
 use pointsman_core::{
     Now,
     observe::switch_marks::Phase,

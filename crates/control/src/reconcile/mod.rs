@@ -55,18 +55,17 @@ mod virtual_cluster;
 
 use crate::{
     Audit, Fence,
-    access::certificates,
     clock::Clock,
     handle::Handle,
     jobs::migration::Migrations,
+    metrics::AllMetrics,
     peers::Peers,
-    prometheus::AllMetrics,
+    reminders,
     state::{
         self, EtcdError, EtcdProblem, Forgotten, Joined, State, StateError, StateStore, changes::Changes,
     },
     tasks::Tasks,
     traffic::archive::Archive,
-    watch::differences,
 };
 use membership::MigrationNotes;
 use migration_copies::Source;
@@ -354,8 +353,8 @@ async fn launch(
     }
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
-    tasks.spawn(certificates::remind(handle.clone()));
-    tasks.spawn(differences::report(handle.clone()));
+    tasks.spawn(reminders::certificates(handle.clone()));
+    tasks.spawn(reminders::differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
     ControlPlane { snapshots, handle, tasks, lost, outdated, permit, peers, migrations }
 }

@@ -1,7 +1,7 @@
 //! The copiers and the clusters of chains, as operators and their commands see them.
 
 use super::{chain::Chain, reconciler::Reconciler};
-use crate::adoption::chain::ServedChain;
+use crate::handle::served::ServedChain;
 use crate::replication::standby::{Copies, Standby};
 use pointsman_core::config::Replication;
 use pointsman_core::{Now, observe::direct::DirectClients};

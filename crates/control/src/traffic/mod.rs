@@ -8,7 +8,7 @@ mod journal;
 mod overrides;
 pub(crate) mod query;
 
-use crate::{clock::Clock, prometheus::AllMetrics, tasks::Tasks};
+use crate::{clock::Clock, metrics::AllMetrics, tasks::Tasks};
 use archive::Archive;
 use journal::{Journal, MINUTE_MS};
 use overrides::Overrides;

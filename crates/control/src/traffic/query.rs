@@ -4,7 +4,7 @@ use super::{
     archive::{Archive, Covered},
     journal::{Journal, MINUTE_MS},
 };
-use crate::prometheus::AllMetrics;
+use crate::metrics::AllMetrics;
 use pointsman_core::{
     config::{parse_duration, user_principal},
     limits,

@@ -2,7 +2,6 @@
 
 pub(crate) mod availability;
 pub(crate) mod checkpoints;
-pub(crate) mod differences;
 pub mod discovery;
 pub(crate) mod metadata;
 pub(crate) mod offsets;

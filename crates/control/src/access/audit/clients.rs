@@ -1,7 +1,7 @@
 //! Writes the events of Kafka clients to the audit log: failed logins, denied requests and changed quotas.
 
 use super::{Audit, Change, Entry, Line, is_power_of_ten};
-use crate::{prometheus::AllMetrics, tasks::Tasks};
+use crate::{metrics::AllMetrics, tasks::Tasks};
 use pointsman_core::{
     access::audit::{QuotaChange, Refused},
     limits,

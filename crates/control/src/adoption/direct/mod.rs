@@ -5,10 +5,9 @@
 mod judge;
 mod sample;
 
-use super::chain::ServedChain;
 use crate::{
     clock::Clock,
-    handle::{Handle, Request},
+    handle::{Handle, Request, served::ServedChain},
     peers::{Peers, Stream},
     state::chain_id::ChainId,
     tasks::Tasks,

@@ -2,8 +2,8 @@
 
 use super::judge::{Listed, Sample, Subject};
 use crate::{
-    adoption::chain::ServedChain,
     clock::Clock,
+    handle::served::ServedChain,
     kafka::{
         Admin, CallError, Connection, Log,
         admin::{groups::Group, offsets::END},

@@ -20,10 +20,9 @@ mod site;
 mod topics;
 mod unfit;
 
-use super::chain::ServedChain;
 use crate::{
     clock::Clock,
-    handle::{Handle, Request},
+    handle::{Handle, Request, served::ServedChain},
     replication::Fault,
 };
 use pointsman_core::snapshot::VirtualCluster;

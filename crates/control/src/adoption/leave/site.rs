@@ -2,9 +2,9 @@
 
 use super::report::Report;
 use crate::{
-    adoption::chain::ServedChain,
     clock::Clock,
     handle::Handle,
+    handle::served::ServedChain,
     kafka::{Admin, Log, admin::groups::Commits},
     replication::{Brokers, Fault, Side},
 };

@@ -11,8 +11,8 @@ use crate::{
     clock::Clock,
     console::{clients, rows},
     handle::{UsageAnswers, lists::List},
+    metrics::AllMetrics,
     packed::pack,
-    prometheus::AllMetrics,
     state::changes::{Change, Changes, Section},
     traffic::{archive::Archive, query},
 };

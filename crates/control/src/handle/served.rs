@@ -28,7 +28,7 @@ pub struct ServedChain {
 pub(crate) struct DirectCell(watch::Sender<Option<(u32, Now, Arc<DirectClients>)>>);
 
 impl DirectCell {
-    pub(super) fn set(&self, term: u32, now: Now, found: DirectClients) {
+    pub(crate) fn set(&self, term: u32, now: Now, found: DirectClients) {
         self.0.send_replace(Some((term, now, found.into())));
     }
 
