@@ -1,8 +1,15 @@
-//! Steps of a chain's failover machine, and the actions that they return.
+//! A chain's round, the steps of its failover machine, and the effects of that machine's actions.
 
-use super::{cluster::ClusterMonitor, reconciler::Reconciler};
+use super::{
+    chain::Chain,
+    cluster::ClusterMonitor,
+    context::Context,
+    effects::{Effect, Effects},
+};
 use pointsman_core::{
+    Now,
     cluster::health::Standing,
+    config::{ChainConfig, VirtualClusterConfig},
     failover::{
         Action, Input, Machine, Moment,
         moves::{Kind, Step},
@@ -10,159 +17,234 @@ use pointsman_core::{
     limits::MANY_PARTITIONS,
 };
 
-impl Reconciler {
-    /// Steps the machine of a chain for each cluster whose standing has changed.
-    pub(super) fn step_standings(&mut self, at: usize) {
-        if self.fleet.is_some() {
-            // The votes of all instances count.
-            return;
-        }
-        if self.slot_machines(at) > 0 {
-            return self.step_slot_standings(at);
-        }
-        for name in self.chains[at].clusters.clone() {
-            let Some(cluster) = self.clusters.iter().find(|c| c.config.name == name) else { continue };
-            if let Some(verdict) = self.chains[at].new_standing(cluster) {
-                let (standing, trouble) = (verdict.standing, verdict.trouble);
-                self.step(at, Input::Standing { cluster: name, standing, trouble });
-            }
-        }
+impl Chain {
+    /// What a chain does in each round of the loop.
+    pub(super) fn round(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        self.set_time(now);
+        self.end_replication(cx, now)
+            .then(Self::step_standings)
+            .then(move |chain, cx| chain.check_drain(cx, now))
+            .then(move |chain, cx| match chain.machine.deadline() {
+                Some(due) if due <= now => chain.step(cx, Input::Timer),
+                _ => Effects::NONE,
+            })
+            .then(Self::advance_move)
+            .then(move |chain, cx| chain.check_logs(cx, now))
+            .then(move |chain, _| chain.step_slot_timers(now))
     }
 
-    pub(super) fn step(&mut self, at: usize, input: Input) {
+    /// Steps the machine of a chain for each cluster whose standing has changed.
+    fn step_standings(&mut self, cx: &Context<'_>) -> Effects {
+        if cx.fleet.is_some() {
+            // The votes of all instances count.
+            return Effects::NONE;
+        }
+        if self.slot_count() > 0 {
+            return self.step_slot_standings();
+        }
+        Effects::NONE.then_each(self.clusters.clone(), |chain, cx, name| {
+            let Some(verdict) = cx.monitor(&name).and_then(|cluster| chain.new_standing(cluster)) else {
+                return Effects::NONE;
+            };
+            let (standing, trouble) = (verdict.standing, verdict.trouble);
+            chain.step(cx, Input::Standing { cluster: name, standing, trouble })
+        })
+    }
+
+    /// Gives the machine of a chain the standings that the fleet agrees on.
+    pub(super) fn count_votes(&self) -> Effects {
+        if self.slot_count() > 0 {
+            return self.step_slot_standings();
+        }
+        Effects::NONE.then_each(self.clusters.clone(), |chain, cx, name| {
+            let (Some(fleet), Some(cluster)) = (cx.fleet, cx.monitor(&name)) else { return Effects::NONE };
+            let (own, before) = (cluster.health.verdict(), chain.machine.standing(&name));
+            let standing = fleet.member.standing(&name, own.standing, before);
+            if cx.follows() {
+                chain.machine.observe(name, standing, cx.now());
+            } else if standing != before {
+                let trouble = own.trouble.filter(|_| own.standing == standing);
+                return chain.step(cx, Input::Standing { cluster: name, standing, trouble });
+            }
+            Effects::NONE
+        })
+    }
+
+    pub(super) fn step(&mut self, cx: &Context<'_>, input: Input) -> Effects {
         if let Input::Standing { cluster, standing: Standing::Lost, .. } = &input
-            && self.chains[at].awaited_source() == Some(cluster)
+            && self.awaited_source() == Some(cluster)
         {
             tracing::warn!(
-                virtual_cluster = self.chains[at].id.name(),
+                virtual_cluster = self.id.name(),
                 "the first start waits until {cluster} has quorum, because no standby has a copy yet; to begin on another cluster, \
                  put that first in `chain`"
             );
         }
-        self.step_with(at, |machine, moment| machine.step(input, moment));
+        self.step_with(cx, |machine, moment| machine.step(input, moment))
+    }
+
+    /// Gives the machines the present clusters and rules of the chain.
+    fn configure_machines(&mut self, cx: &Context<'_>) -> Effects {
+        let (clusters, rules) = (self.clusters.clone(), self.rules.clone());
+        self.step_with(cx, |machine, moment| machine.configure(clusters, rules, moment))
+            .then(|chain, _| chain.configure_slots())
+    }
+
+    /// Takes a new configuration of its virtual cluster. `chains`: those that it names.
+    pub(super) fn on_config(
+        &mut self,
+        cx: &Context<'_>,
+        config: &VirtualClusterConfig,
+        chains: &[ChainConfig],
+        now: Now,
+    ) -> Effects {
+        let clusters = match self.id.own_name() {
+            None => config.chain.clone(),
+            Some(name) => {
+                let own = chains.iter().find(|named| *named.name == *name);
+                own.map(|own| own.clusters.clone()).unwrap_or_default()
+            }
+        };
+        if !self.configure(config, clusters.clone(), now) {
+            self.note_term(cx);
+            return Effects::NONE;
+        }
+        // A follower of a fleet takes no steps.
+        self.machine.set_rules(clusters, self.rules.clone());
+        self.configure_machines(cx).then(Self::step_standings).then(Self::note_term)
+    }
+
+    /// This instance begins to lead its fleet.
+    pub(super) fn on_elected(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        self.one_log.iter_mut().for_each(|logs| logs.lead(now));
+        self.outage.is_rescue = false;
+        if self.machine.planned().is_some() || self.machine.rescuing().is_some() {
+            self.begin_fence(cx, now);
+        }
+        // A reload may have removed the active cluster while this instance followed.
+        Effects::of([Effect::Refresh(now)])
+            .then(Self::configure_machines)
+            .then(|chain, cx| chain.poll_planned(cx))
     }
 
     /// Steps the machine of a chain and carries out its actions.
     pub(super) fn step_with(
         &mut self,
-        at: usize,
+        cx: &Context<'_>,
         step: impl FnOnce(&mut Machine, &mut Moment<'_>) -> Vec<Action>,
-    ) {
-        if self.follows() {
-            return;
+    ) -> Effects {
+        if cx.follows() {
+            return Effects::NONE;
         }
-        let was_unsettled =
-            self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
-        let forms = !self.groups_to_form(at, 1).is_empty() || self.awaits_rebalance(at);
-        let can_store = self.store_fault(&self.chains[at]).is_none();
-        let chain = &mut self.chains[at];
-        chain.machine.set_forms(forms);
+        let was_unsettled = self.machine.settling().is_some_and(|since| !self.has_settled(cx, since));
+        let forms = !self.groups_to_form(1).is_empty() || self.awaits_rebalance(cx);
+        let can_store = self.store_fault(cx).is_none();
+        self.machine.set_forms(forms);
         // Passthrough sees no requests.
-        chain.machine.set_settles(chain.passthrough.is_none());
-        chain.note_unready(&self.clusters, can_store, self.around.clock.now());
-        let rescue = self.rescue(at);
-        let chain = &mut self.chains[at];
-        chain.machine.set_rescue(rescue);
-        let before = (chain.machine.is_forming(), chain.machine.holds_transactions());
-        let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
+        self.machine.set_settles(self.passthrough.is_none());
+        self.note_unready(cx.clusters, can_store, cx.now());
+        let rescue = self.rescue(cx);
+        self.machine.set_rescue(rescue);
+        let before = (self.machine.is_forming(), self.machine.holds_transactions());
+        let members = cx.clusters.iter().filter(|c| self.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);
-        let now = self.around.clock.now();
-        let mut moment = Moment { now, generation: &mut self.generation, max_epoch };
-        for action in step(&mut chain.machine, &mut moment) {
-            self.carry_out(at, action);
-        }
-        let chain = &self.chains[at];
-        if chain.machine.settling().is_some() {
-            self.stop_waiting(at, now);
+        let now = cx.now();
+        let mut generation = cx.decisions.generation;
+        let actions = step(&mut self.machine, &mut Moment { now, generation: &mut generation, max_epoch });
+        Effects::of([Effect::Count(generation)])
+            .then_each(actions, Self::carry_out)
+            .then(move |chain, cx| chain.end_step(cx, was_unsettled, before, now))
+    }
+
+    /// `before`: whether the machine formed groups before the step, and whether it held transactions.
+    fn end_step(&mut self, cx: &Context<'_>, was_unsettled: bool, before: (bool, bool), now: Now) -> Effects {
+        if self.machine.settling().is_some() {
+            self.stop_waiting(cx, now);
         } else if was_unsettled {
             tracing::warn!(
-                virtual_cluster = chain.id.name(),
+                virtual_cluster = self.id.name(),
                 "produces are still in flight, and the switch goes on; clients will retry them"
             );
         }
-        if self.fleet.is_some() {
-            let machine = &mut self.chains[at].machine;
+        if cx.fleet.is_some() {
+            let machine = &mut self.machine;
             machine.hold_fence();
             if (machine.is_forming(), machine.holds_transactions()) != before {
                 // The others have to hold transactions back too.
-                self.save();
+                return Effects::of([Effect::Save]);
             }
         }
+        Effects::NONE
     }
 
     /// Lists the topics of a cluster that has become active. A long list would delay its logs, so it follows them.
-    pub(super) fn list_topics(&mut self, at: usize) {
-        let chain = &mut self.chains[at];
-        let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
+    pub(super) fn list_active_topics(&mut self, cx: &Context<'_>) {
+        let active = cx.clusters.iter().find(|c| Some(&c.config.name) == self.machine.active());
         let Some(active) = active else { return };
-        match chain.one_log.as_mut().filter(|logs| logs.measuring().is_some() && self.fleet.is_none()) {
+        match self.one_log.as_mut().filter(|logs| logs.measuring().is_some() && cx.fleet.is_none()) {
             Some(logs) if active.partitions() > MANY_PARTITIONS => logs.awaits_topics = true,
-            _ => chain.list_topics(active),
+            _ => self.list_topics(active),
         }
     }
 
     /// Stores the state, unless the many logs of a failover are about to be stored with it. Clients wait for that write, which would queue up.
-    fn save_step(&mut self, at: usize) {
-        let moving =
-            self.chains[at].one_log.as_ref().filter(|logs| logs.awaits_topics).and_then(|logs| logs.moving);
+    fn save_step(&self) -> Effects {
+        let moving = self.one_log.as_ref().filter(|logs| logs.awaits_topics).and_then(|logs| logs.moving);
         let is_due = moving.is_some_and(|of| (of.kind(), of.step()) == (Kind::Failover, Step::Measure));
         // A crash must not forget an operator's order.
-        if !is_due || self.chains[at].machine.pinned() {
-            self.save();
-        }
+        Effects::when(!is_due || self.machine.pinned(), [Effect::Save])
     }
 
-    fn carry_out(&mut self, at: usize, action: Action) {
-        let now = self.around.clock.now();
+    fn carry_out(&mut self, cx: &Context<'_>, action: Action) -> Effects {
+        let now = cx.now();
         match action {
             Action::Fence { generation } => {
-                self.stop_waiting(at, now);
-                let chain = &mut self.chains[at];
-                if let Some(passthrough) = &mut chain.passthrough {
-                    passthrough.planned = chain.machine.planned().is_some();
+                self.stop_waiting(cx, now);
+                if let Some(passthrough) = &mut self.passthrough {
+                    passthrough.planned = self.machine.planned().is_some();
                 }
-                self.begin_fence(at, now);
-                self.prepare_drain(at);
-                self.publish(generation);
-                let ticket = self.save();
-                self.chains[at].fence_ticket = Some(ticket.clone());
-                self.await_fence(at, generation, ticket);
+                self.begin_fence(cx, now);
+                self.prepare_drain(cx);
+                Effects::of([Effect::Publish(generation), Effect::Save]).then(move |chain, cx| {
+                    chain.fence_ticket = Some(cx.decisions.writer.ticket());
+                    chain.await_fence(cx, generation);
+                })
             }
             Action::Activate { generation, cluster, epoch_base } => {
-                self.chains[at].accept_replay(&cluster);
-                self.set_switch_point(at, &cluster, generation, epoch_base);
-                self.switch_logs(at);
-                self.publish(generation);
-                self.refresh_state(at, now);
-                self.list_topics(at);
-                self.save_step(at);
-                self.begin_drain(at);
-                let chain = &mut self.chains[at];
-                if !chain.machine.trailing() {
-                    chain.handover.expect_groups(now);
-                }
+                self.accept_replay(&cluster);
+                self.set_switch_point(cx, &cluster, generation, epoch_base);
+                self.switch_logs(cx)
+                    .and([Effect::Publish(generation), Effect::Refresh(now)])
+                    .then(|chain, cx| {
+                        chain.list_active_topics(cx);
+                        chain.save_step()
+                    })
+                    .then(move |chain, cx| {
+                        chain.begin_drain(cx);
+                        if !chain.machine.trailing() {
+                            chain.handover.expect_groups(now);
+                        }
+                    })
             }
-            Action::Close { generation } | Action::Announce { generation } => self.publish(generation),
-            Action::FenceConsumers { generation } => {
-                self.publish(generation);
-                let ticket = self.save();
-                self.await_fence(at, generation, ticket);
+            Action::Close { generation } | Action::Announce { generation } => {
+                Effects::of([Effect::Publish(generation)])
             }
+            Action::FenceConsumers { generation } => Effects::of([Effect::Publish(generation), Effect::Save])
+                .then(move |chain, cx| chain.await_fence(cx, generation)),
             Action::MoveConsumers { generation, epoch_base } => {
-                self.chains[at].handover.consumers_moved(epoch_base);
-                self.publish(generation);
-                self.chains[at].handover.expect_groups(now);
-                self.refresh_state(at, now);
-                self.save();
+                self.handover.consumers_moved(epoch_base);
+                Effects::of([Effect::Publish(generation)])
+                    .then(move |chain, _| chain.handover.expect_groups(now))
+                    .and([Effect::Refresh(now), Effect::Save])
             }
             Action::Drained(drained) => {
-                self.chains[at].record_drain(&drained);
-                self.save();
+                self.record_drain(&drained);
+                Effects::of([Effect::Save])
             }
             Action::Report(switch) => {
-                let interrupted = self.chains[at].interrupted(&self.chains, now);
-                self.chains[at].record_switch(&switch, interrupted, &self.clusters, now);
-                self.save_step(at);
+                let interrupted = self.interrupted(cx.chains(self), now);
+                self.record_switch(&switch, interrupted, cx.clusters, now);
+                self.save_step()
             }
         }
     }

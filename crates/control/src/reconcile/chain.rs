@@ -16,7 +16,10 @@ use pointsman_core::{
     failover::{Drained, Ended, Machine, Reason, Switch},
     groups::members::Members,
     limits::{INHERITED_MEMBERS, SWITCH_HISTORY},
-    observe::status::{DrainStatus, Interrupted, Stranded, SwitchStatus, WaitStatus},
+    observe::{
+        direct::DirectClients,
+        status::{DrainStatus, Interrupted, Stranded, SwitchStatus, WaitStatus},
+    },
     snapshot::passthrough::View,
 };
 use std::{
@@ -164,6 +167,11 @@ impl Chain {
     /// In passthrough mode: where each slot leads.
     pub(crate) fn passthrough_view(&self, slots: u16, clusters: &[ClusterMonitor]) -> Option<View> {
         Some(self.passthrough.as_ref()?.view(&self.machine, slots, clusters))
+    }
+
+    /// The clients that bypass Pointsman; `None`: they are unknown.
+    pub(super) fn direct_clients(&self, now: Now) -> Option<Arc<DirectClients>> {
+        self.direct.get(self.machine.term(), now)
     }
 
     /// Whether it is a chain of this virtual cluster.

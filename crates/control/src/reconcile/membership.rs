@@ -1,17 +1,18 @@
-//! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
+//! The state of an instance as a member of a fleet, and the effects that it returns. `fleet/` has its rules.
 
 use super::{chain::Chain, peering::Peering, relay::Relay, routing_notes::RoutingNotes};
 use crate::{
-    handle::{Handle, Request},
+    handle::Handle,
     jobs::migration::Migrations,
     peers::{Peers, Steps},
-    state::{Journals, Link, State},
+    state::{Journals, Link, State, chain_id::ChainId},
 };
 use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
     fleet::{
-        Addressee, Answer, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress, lockstep::Pace,
+        Addressee, Answer, ChainReport, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress,
+        Report, facts::Fact, lockstep::Pace,
     },
     observe::status::{FailsafeStatus, FleetStatus, InstanceStatus},
     snapshot::Snapshot,
@@ -60,8 +61,7 @@ pub(super) struct Fleet {
     pub(super) commands: Commands,
     pub(super) traffic: TrafficNotes,
     pub(super) migrations: MigrationNotes,
-    /// Requests for the status that wait until a switch is stored or dropped.
-    pub(super) deferred: Vec<Request>,
+
     pub(super) figures: Figures,
 }
 
@@ -152,7 +152,50 @@ pub(super) struct Figures {
     pub(super) refresh_at: Now,
 }
 
+/// What the reconciler has to do for the fleet. Chains are given by their index.
+#[derive(Debug)]
+pub(super) enum FleetEffect {
+    /// Set all chains to the stored state, and publish that.
+    Adopt,
+    /// Stop deciding, and then adopt.
+    StepDown,
+    /// Propose what has changed.
+    Decide,
+    /// Serve with this newer state from etcd.
+    Stored(Arc<State>),
+    /// Step down, and then propose this step of a change of routing.
+    Reroute { state: Box<State>, election: u64 },
+    /// Give facts to the logs of the named chains. `is_fresh`: they have not waited for this instance.
+    Learn { facts: Vec<(Arc<str>, Fact)>, is_fresh: bool },
+    /// Probe all brokers of this cluster.
+    Probe(Arc<str>),
+    /// Notify a chain that all instances have passed its fence.
+    Fenced { at: usize, generation: u64 },
+    /// Notify a chain of the progress of the slowest consumers in its drain.
+    Drained { at: usize, switch: u64, progress: Progress },
+}
+
+/// The other registered instances. A single instance has none.
+pub(super) fn others(fleet: Option<&Fleet>) -> impl Iterator<Item = (&Arc<str>, &Report)> {
+    fleet.into_iter().flat_map(Fleet::others)
+}
+
 impl Fleet {
+    /// Whether another instance decides.
+    pub(super) fn follows(&self) -> bool {
+        self.leading.is_none()
+    }
+
+    /// The other registered instances. One that is not registered has no permit.
+    pub(super) fn others(&self) -> impl Iterator<Item = (&Arc<str>, &Report)> {
+        self.member.view().instances.iter().filter(|(name, _)| *name != self.member.name())
+    }
+
+    /// The reports of the other instances that have this chain.
+    pub(super) fn reports_on_chain(&self, id: &ChainId) -> impl Iterator<Item = &ChainReport> {
+        self.member.others().filter_map(move |report| report.chains.get(id.name()))
+    }
+
     pub(super) fn addressee(&self) -> Addressee {
         Addressee {
             election: self.member.view().leader.as_ref().map(|leader| leader.election),

@@ -1,85 +1,81 @@
 //! Migrated topics in the reconcile loop: the configurations that can serve them, and their upkeep between jobs.
 
 use super::{
+    chain::Chain,
     chain_logs::ChainLogs,
+    cluster::ClusterMonitor,
+    context::Local,
     migrated_chains::{self, Before},
-    reconciler::Reconciler,
+    virtual_cluster::VirtualCluster,
 };
 use crate::{
     clock::Clock,
     state::{State, chain_id::ChainId},
 };
 use pointsman_core::{
+    Now,
     cluster::topology::Topic,
     config::{ChainConfig, Config, OnStateLoss, refusals},
     log::migration::Placements,
 };
 use std::sync::Arc;
 
-impl Reconciler {
+impl VirtualCluster {
     /// Drops the spans of retired topics that were deleted and created again. Sessions refuse such a topic until then.
     ///
     /// Lets copies serve whose time has come. That need not be stored first, because a process that starts does the same.
-    pub(super) fn check_migrated_topics(&mut self) {
-        if self.follows() {
-            return;
-        }
+    /// Returns whether the placements have changed.
+    pub(super) fn check_placements(
+        &mut self,
+        chains: &[Chain],
+        clusters: &[ClusterMonitor],
+        now: Now,
+    ) -> bool {
         let mut has_changed = false;
-        for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
-            let own = self.chains.iter().filter(|chain| chain.is_of(&of.config.name));
-            if own.flat_map(|chain| &chain.one_log).any(ChainLogs::is_switching) {
-                // The logs of that switch would replace what is changed here.
-                continue;
-            }
-            if let Some(next) = of.placements.with_due_copies(Clock::unix_ms()) {
-                tracing::info!(
-                    virtual_cluster = &*of.config.name,
-                    "readers of a migrated topic now get its copy"
-                );
-                of.set_placements(Arc::new(next), &self.chains, self.around.clock.now());
+        let own = chains.iter().filter(|chain| chain.is_of(&self.config.name));
+        if own.flat_map(|chain| &chain.one_log).any(ChainLogs::is_switching) {
+            // The logs of that switch would replace what is changed here.
+            return false;
+        }
+        if let Some(next) = self.placements.with_due_copies(Clock::unix_ms()) {
+            tracing::info!(
+                virtual_cluster = &*self.config.name,
+                "readers of a migrated topic now get its copy"
+            );
+            self.set_placements(Arc::new(next), chains, now);
+            has_changed = true;
+        }
+        has_changed |=
+            migrated_chains::follow_switches(&self.config.name, &mut self.placements, chains, clusters);
+        let before = self.placements.clone();
+        for (topic, placement) in before.topics.iter().filter(|(_, placement)| placement.holders.len() == 1) {
+            let name = before.id_read_on(placement, placement.on);
+            let cluster = clusters.iter().find(|cluster| cluster.config.name == name);
+            let id = cluster.and_then(|of| Topic::real_id(of.shared.topology.load().topics.get(topic)?));
+            if let Some(id) = id.filter(|id| placement.is_replaced(placement.on, *id)) {
+                Arc::make_mut(&mut self.placements).restart(topic, id);
                 has_changed = true;
             }
-            has_changed |= migrated_chains::follow_switches(
-                &of.config.name,
-                &mut of.placements,
-                &self.chains,
-                &self.clusters,
-            );
-            let before = of.placements.clone();
-            for (topic, placement) in
-                before.topics.iter().filter(|(_, placement)| placement.holders.len() == 1)
-            {
-                let name = before.id_read_on(placement, placement.on);
-                let cluster = self.clusters.iter().find(|cluster| cluster.config.name == name);
-                let id = cluster.and_then(|of| Topic::real_id(of.shared.topology.load().topics.get(topic)?));
-                if let Some(id) = id.filter(|id| placement.is_replaced(placement.on, *id)) {
-                    Arc::make_mut(&mut of.placements).restart(topic, id);
-                    has_changed = true;
-                }
-            }
         }
-        if has_changed {
-            self.publish_next();
-            self.save();
-        }
+        has_changed
     }
+}
 
-    /// A line for each virtual cluster whose migrated topics a new configuration could not serve.
-    pub(super) fn stranded_migrations(&self, new: &Config) -> Vec<String> {
-        let before = |id: &ChainId, _: &ChainConfig| {
-            let chain = &self.chains[self.find(id)?];
-            let has_log = chain.one_log.as_ref().is_some_and(|logs| logs.clusters().is_some());
-            let in_log = if has_log { chain.clusters.clone() } else { Vec::new() };
-            Some(Before { active: chain.machine.active().cloned(), in_log })
-        };
-        let all = self.virtual_clusters.iter();
-        all.filter_map(|of| {
-            let (name, placements) = (&of.config.name, of.next_placements.as_ref().unwrap_or(&of.placements));
-            let config = new.virtual_clusters.iter().find(|v| v.name == *name)?;
-            conflict(new, name, placements).or_else(|| migrated_chains::misplaced(config, placements, before))
-        })
-        .collect()
-    }
+/// A line for each virtual cluster whose migrated topics a new configuration could not serve.
+pub(super) fn stranded_migrations(local: &Local<'_>, new: &Config) -> Vec<String> {
+    let before = |id: &ChainId, _: &ChainConfig| {
+        let chain = &local.chains[local.find(id)?];
+        let has_log = chain.one_log.as_ref().is_some_and(|logs| logs.clusters().is_some());
+        let in_log = if has_log { chain.clusters.clone() } else { Vec::new() };
+        Some(Before { active: chain.machine.active().cloned(), in_log })
+    };
+    let all = local.virtual_clusters.iter();
+    all.filter_map(|of| {
+        let (name, placements) = (&of.config.name, of.next_placements.as_ref().unwrap_or(&of.placements));
+        let config = new.virtual_clusters.iter().find(|v| v.name == *name)?;
+        conflict(new, name, placements).or_else(|| migrated_chains::misplaced(config, placements, before))
+    })
+    .collect()
 }
 
 /// Fails if a configuration cannot serve the migrated topics of the stored state.

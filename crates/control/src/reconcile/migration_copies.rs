@@ -4,9 +4,12 @@
 //! Generations do not tell, because every start raises them.
 
 use super::{
+    Surroundings,
+    chain::Chain,
+    cluster::ClusterMonitor,
     copies::{self, ReadError},
     migrated_chains::places,
-    reconciler::Reconciler,
+    virtual_cluster::VirtualCluster,
 };
 use crate::{
     state::{State, chain_id::ChainId},
@@ -38,26 +41,29 @@ pub(super) struct Source {
     placements: Arc<Placements>,
 }
 
-impl Reconciler {
-    /// Copies each virtual cluster's part of a state to the chains that have taken part in its migrations.
-    pub(super) fn copy_migrations(&mut self, state: &State) {
-        for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
-            let name = &of.config.name;
-            let stored =
-                state.virtual_clusters.get(name).filter(|_| of.config.positions != Positions::OneLog);
-            let Some(stored) = stored.filter(|stored| !stored.migrated.is_unused()) else {
-                of.copies = copies::Copies::default();
-                continue;
-            };
-            let own: Vec<_> = self.chains.iter().filter(|chain| chain.is_of(name)).collect();
-            let places = places(&stored.migrated, &own);
-            let all = self.clusters.iter().map(|cluster| &*cluster.shared);
-            let involved =
-                all.filter(|cluster| places.values().any(|at| own[*at].clusters.contains(&cluster.name)));
-            let clusters: Vec<_> = involved.map(|cluster| (cluster, true)).collect();
-            let around = (&self.around.dialer, &self.around.tasks);
-            of.copies.write_part(part(state, &of.config), &topic(name), Some(guard), &clusters, around);
-        }
+impl VirtualCluster {
+    /// Copies this virtual cluster's part of a state to the chains that have taken part in its migrations.
+    pub(super) fn write_copies(
+        &mut self,
+        state: &State,
+        chains: &[Chain],
+        clusters: &[ClusterMonitor],
+        around: &Surroundings,
+    ) {
+        let name = &self.config.name;
+        let stored = state.virtual_clusters.get(name).filter(|_| self.config.positions != Positions::OneLog);
+        let Some(stored) = stored.filter(|stored| !stored.migrated.is_unused()) else {
+            self.copies = copies::Copies::default();
+            return;
+        };
+        let own: Vec<_> = chains.iter().filter(|chain| chain.is_of(name)).collect();
+        let places = places(&stored.migrated, &own);
+        let all = clusters.iter().map(|cluster| &*cluster.shared);
+        let involved =
+            all.filter(|cluster| places.values().any(|at| own[*at].clusters.contains(&cluster.name)));
+        let clusters: Vec<_> = involved.map(|cluster| (cluster, true)).collect();
+        let around = (&around.dialer, &around.tasks);
+        self.copies.write_part(part(state, &self.config), &topic(name), Some(guard), &clusters, around);
     }
 }
 

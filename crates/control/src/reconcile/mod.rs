@@ -2,6 +2,15 @@
 //!
 //! It gets events of probes, signals of the data plane, requests of the admin API and timers. It publishes snapshots,
 //! and stores the state. It never waits for anything: slow work runs in other tasks, which report back with an event.
+//!
+//! | part | its state | its rules |
+//! | --- | --- | --- |
+//! | a chain | `chain.rs`, `chain_logs.rs`, `handover.rs` | `actions.rs`, `command.rs`, `slots.rs`, `moves/`, `one_log/`, `switch_points/` |
+//! | its copies | `chain_logs/places.rs`, `chain_logs/in_sync.rs` | `one_log/copiers.rs`, `one_log/synchronous.rs`, `one_log/exceptions.rs` |
+//! | the fleet | `membership.rs` | `fleet/` |
+//! | the migration | `migration_progress.rs` | `moves/topics.rs` |
+//!
+//! A part reads the others through `context.rs`, and returns effects. `reconciler/` applies those, and `observers/` only reads.
 
 mod actions;
 mod amending;
@@ -11,11 +20,11 @@ mod chain;
 mod chain_logs;
 mod cluster;
 mod command;
-mod compacted;
 mod comparison;
-mod configure;
+mod context;
 mod copies;
-mod decision;
+mod decisions;
+mod effects;
 mod events;
 mod fleet;
 mod handover;
@@ -28,26 +37,20 @@ mod migration_copies;
 mod migration_progress;
 mod moved_positions;
 mod moves;
+mod observers;
 mod one_log;
 mod passthrough;
 mod peering;
 mod publish;
-mod readiness;
 mod reconciler;
 mod relay;
 mod replication;
 mod reroutes;
 mod routing_notes;
 mod run;
-mod shadowed;
 mod slots;
 mod span_limit;
-mod spares;
-mod standbys;
-mod status;
-mod survey;
 mod switch_points;
-mod tables;
 #[cfg(test)]
 mod tests;
 mod unrouted;
@@ -320,6 +323,7 @@ async fn launch(
             audit: startup.audit,
             changes,
             tasks: tasks.clone(),
+            answer: observers::lists::answer_query,
         },
         store,
         state,
@@ -335,6 +339,7 @@ async fn launch(
     crate::access::audit::clients::start(audit, metrics, &tasks);
     crate::traffic::start(&reconciler.config, metrics, handle.archive.as_ref(), &snapshots, *clock, &tasks)
         .await;
+    let mut readiness = observers::readiness::ReadinessWatch::default();
     // Without peers an instance cannot know what the others have forwarded.
     if peers.is_some() || permit.is_none() {
         let (start, started) = tokio::sync::oneshot::channel();
@@ -344,7 +349,7 @@ async fn launch(
             peers.clone(),
             (*clock, tasks.clone()),
         );
-        reconciler.search = Some(start);
+        readiness.search = Some(start);
         tasks.spawn(async {
             if started.await.is_ok() {
                 search.await;
@@ -352,7 +357,7 @@ async fn launch(
         });
     }
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
-    tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
+    tasks.tracker.spawn(run::Loop::new(reconciler, readiness).run(events, startup.signals, requests));
     tasks.spawn(reminders::certificates(handle.clone()));
     tasks.spawn(reminders::differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
@@ -391,4 +396,6 @@ pub(crate) struct Surroundings {
     pub(crate) audit: Arc<Audit>,
     pub(crate) changes: Option<Arc<Changes>>,
     pub(crate) tasks: Tasks,
+    /// Answers the query of another instance, which has asked at this Unix time. It blocks.
+    pub(crate) answer: fn(&str, u64, &AllMetrics, &Audit, Option<&Archive>) -> String,
 }

@@ -1,6 +1,11 @@
 //! Changes of a running chain between `replication: asynchronous` and plain one log.
 
-use super::{chain::Chain, chain_logs::ChainLogs, reconciler::Reconciler};
+use super::{
+    chain::Chain,
+    chain_logs::ChainLogs,
+    context::{Context, Local},
+    effects::{Effect, Effects},
+};
 use pointsman_core::{
     Now,
     config::{Config, Replication},
@@ -11,42 +16,40 @@ use std::{sync::Arc, time::Duration};
 /// Time between two searches for places, each of which reads all logs. A former leader or a copier's last request can leave some.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-impl Reconciler {
-    /// A line for each chain whose replication cannot change now as a new configuration says.
-    pub(super) fn toggled_copiers(&self, new: &Config) -> Vec<String> {
-        let line = |chain: &Chain| {
-            Some(format!("virtual cluster {}: replication: {}", chain.id, refusal(chain, new)?))
-        };
-        self.chains.iter().filter_map(line).collect()
-    }
-
+impl Chain {
     /// Ends the copiers of a chain without `replication: asynchronous`, and drops its places. A follower keeps those of its leader.
-    pub(super) fn end_replication(&mut self, at: usize, now: Now) {
-        let (follows, chain) = (self.follows(), &mut self.chains[at]);
+    pub(super) fn end_replication(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        let follows = cx.follows();
         // A switch must not take the places for a current copy.
-        let is_due = now >= chain.places_due || chain.machine.active().is_none();
-        let has_ended = chain.replication != Replication::Asynchronous;
-        let Some(logs) = chain.one_log.as_mut().filter(|_| has_ended && is_due) else { return };
-        (logs.copiers, chain.places_due) = (Default::default(), now + INTERVAL);
+        let is_due = now >= self.places_due || self.machine.active().is_none();
+        let has_ended = self.replication != Replication::Asynchronous;
+        let Some(logs) = self.one_log.as_mut().filter(|_| has_ended && is_due) else { return Effects::NONE };
+        (logs.copiers, self.places_due) = (Default::default(), now + INTERVAL);
         if follows
             || logs.is_switching()
             || !logs.logs().iter().any(|(_, logs)| logs.iter().any(Log::is_replicated))
         {
-            return;
+            return Effects::NONE;
         }
-        if let Some(why) = need_of_places(logs, &chain.clusters) {
-            tracing::error!(virtual_cluster = chain.id.name(), "replication is off, but {why}");
+        if let Some(why) = need_of_places(logs, &self.clusters) {
+            tracing::error!(virtual_cluster = self.id.name(), "replication is off, but {why}");
             logs.distrust_places();
-            return;
+            return Effects::NONE;
         }
         logs.drop_places();
         tracing::info!(
-            virtual_cluster = chain.id.name(),
+            virtual_cluster = self.id.name(),
             "replication has ended: the copies on the standbys are no longer used"
         );
-        self.publish_next();
-        self.save();
+        Effects::of([Effect::PublishNext, Effect::Save])
     }
+}
+
+/// A line for each chain whose replication cannot change now as a new configuration says.
+pub(super) fn toggled_copiers(local: &Local<'_>, new: &Config) -> Vec<String> {
+    let line =
+        |chain: &Chain| Some(format!("virtual cluster {}: replication: {}", chain.id, refusal(chain, new)?));
+    local.chains.iter().filter_map(line).collect()
 }
 
 fn refusal(chain: &Chain, new: &Config) -> Option<&'static str> {

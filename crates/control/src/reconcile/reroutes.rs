@@ -1,7 +1,7 @@
 //! Topics that a new configuration would give to another chain. Their records and offsets would stay behind, so a reload refuses that.
 //! It also refuses to take the logs of their zone from clients.
 
-use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
+use super::{context::Local, virtual_cluster::VirtualCluster};
 use crate::state::chain_id::ChainId;
 use pointsman_core::{
     config::{ChainConfig, Config, VirtualClusterConfig},
@@ -18,57 +18,55 @@ const NAMED: usize = 5;
 /// Topics, by the chains from which and to which they would move.
 type Moved = BTreeMap<(ChainId, ChainId), BTreeSet<Arc<str>>>;
 
-impl Reconciler {
-    /// A line for each pair of chains between which topics would move.
-    pub(super) fn reroutes(&self, new: &Config) -> Vec<String> {
-        let changed = self.virtual_clusters.iter().filter_map(|v| {
-            let new = new.virtual_clusters.iter().find(|new| new.name == v.config.name)?;
-            let differs = new.routes != v.config.routes || new.unrouted != v.config.unrouted;
-            let topics = differs.then(|| self.reroutes_of(v, new));
-            Some(topics.into_iter().flatten().chain(moved_clients(&v.config, new)))
-        });
-        changed.flatten().collect()
-    }
+/// A line for each pair of chains between which topics would move.
+pub(super) fn reroutes(local: &Local<'_>, new: &Config) -> Vec<String> {
+    let changed = local.virtual_clusters.iter().filter_map(|v| {
+        let new = new.virtual_clusters.iter().find(|new| new.name == v.config.name)?;
+        let differs = new.routes != v.config.routes || new.unrouted != v.config.unrouted;
+        let topics = differs.then(|| reroutes_of(local, v, new));
+        Some(topics.into_iter().flatten().chain(moved_clients(&v.config, new)))
+    });
+    changed.flatten().collect()
+}
 
-    fn reroutes_of(&self, old: &VirtualCluster, new: &VirtualClusterConfig) -> Vec<String> {
-        let chains = new.chains();
-        let routes = new.topic_routes(|of| place_of(&chains, of));
-        let mut moved = Moved::new();
-        self.find_moved(old, &chains, [old.routes.as_deref(), routes.as_ref()], &mut moved);
-        for (zone, _) in old.config.routes.iter().chain(&new.routes).flat_map(|route| &route.zones) {
-            let [before, after] =
-                [old.routes.as_deref(), routes.as_ref()].map(|of| of.map(|of| of.in_zone(zone)));
-            self.find_moved(old, &chains, [before.as_ref(), after.as_ref()], &mut moved);
-        }
-        moved.iter().map(|((from, to), topics)| words(from, to, topics)).collect()
+fn reroutes_of(local: &Local<'_>, old: &VirtualCluster, new: &VirtualClusterConfig) -> Vec<String> {
+    let chains = new.chains();
+    let routes = new.topic_routes(|of| place_of(&chains, of));
+    let mut moved = Moved::new();
+    find_moved(local, old, &chains, [old.routes.as_deref(), routes.as_ref()], &mut moved);
+    for (zone, _) in old.config.routes.iter().chain(&new.routes).flat_map(|route| &route.zones) {
+        let [before, after] =
+            [old.routes.as_deref(), routes.as_ref()].map(|of| of.map(|of| of.in_zone(zone)));
+        find_moved(local, old, &chains, [before.as_ref(), after.as_ref()], &mut moved);
     }
+    moved.iter().map(|((from, to), topics)| words(from, to, topics)).collect()
+}
 
-    /// Compares the old and the new routes of one zone. `chains`: those of the new configuration.
-    fn find_moved(
-        &self,
-        old: &VirtualCluster,
-        chains: &[ChainConfig],
-        [before, after]: [Option<&Routes>; 2],
-        moved: &mut Moved,
-    ) {
-        let name = &old.config.name;
-        for (place, chain) in self.chains.iter().filter(|chain| chain.is_of(name)).enumerate() {
-            let active = chain.machine.last();
-            let cluster = self.clusters.iter().find(|c| Some(&c.config.name) == active);
-            let Some(topology) = cluster.map(|c| c.shared.topology.load()) else { continue };
-            for topic in topology.topics.keys().filter(|topic| !old.placements.topics.contains_key(*topic)) {
-                if chain_of(before, topic) != Some(ChainIndex(place)) {
-                    continue;
-                }
-                // Topics that no route names any more are hidden, and lose nothing.
-                let Some(ChainIndex(to)) = chain_of(after, topic) else { continue };
-                let to = match to {
-                    0 => ChainId::home(name),
-                    _ => ChainId::further(name, &chains[to].name),
-                };
-                if to != chain.id {
-                    moved.entry((chain.id.clone(), to)).or_default().insert(topic.clone());
-                }
+/// Compares the old and the new routes of one zone. `chains`: those of the new configuration.
+fn find_moved(
+    local: &Local<'_>,
+    old: &VirtualCluster,
+    chains: &[ChainConfig],
+    [before, after]: [Option<&Routes>; 2],
+    moved: &mut Moved,
+) {
+    let name = &old.config.name;
+    for (place, chain) in local.chains.iter().filter(|chain| chain.is_of(name)).enumerate() {
+        let active = chain.machine.last();
+        let cluster = local.clusters.iter().find(|c| Some(&c.config.name) == active);
+        let Some(topology) = cluster.map(|c| c.shared.topology.load()) else { continue };
+        for topic in topology.topics.keys().filter(|topic| !old.placements.topics.contains_key(*topic)) {
+            if chain_of(before, topic) != Some(ChainIndex(place)) {
+                continue;
+            }
+            // Topics that no route names any more are hidden, and lose nothing.
+            let Some(ChainIndex(to)) = chain_of(after, topic) else { continue };
+            let to = match to {
+                0 => ChainId::home(name),
+                _ => ChainId::further(name, &chains[to].name),
+            };
+            if to != chain.id {
+                moved.entry((chain.id.clone(), to)).or_default().insert(topic.clone());
             }
         }
     }

@@ -1,9 +1,11 @@
 //! `scope: broker`: steps of the slots' failover machines, and the actions that they return.
 
 use super::{
+    chain::Chain,
     cluster::ClusterMonitor,
+    context::{Context, Local},
+    effects::{Effect, Effects},
     passthrough::{broker_of, standing_of},
-    reconciler::Reconciler,
 };
 use crate::clock::Clock;
 use pointsman_core::{
@@ -14,133 +16,123 @@ use pointsman_core::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
-impl Reconciler {
+impl Chain {
     /// Steps the machine of each slot for each cluster whose standing has changed for it. In a fleet the votes of all instances count.
-    pub(super) fn step_slot_standings(&mut self, at: usize) {
-        for cluster in self.chains[at].clusters.clone() {
-            (0..self.slot_machines(at)).for_each(|slot| self.step_slot_standing(at, slot, &cluster));
-        }
+    pub(super) fn step_slot_standings(&self) -> Effects {
+        let slots = self.slot_count();
+        let all = self.clusters.iter().flat_map(|name| (0..slots).map(move |slot| (slot, name.clone())));
+        Effects::NONE.then_each(all, |chain, cx, (slot, name)| chain.step_slot_standing(cx, slot, &name))
     }
 
-    fn step_slot_standing(&mut self, at: usize, slot: usize, name: &Arc<str>) {
-        let Some(cluster) = self.clusters.iter().find(|c| c.config.name == *name) else { return };
-        let Some(passthrough) = &mut self.chains[at].passthrough else { return };
+    fn step_slot_standing(&mut self, cx: &Context<'_>, slot: usize, name: &Arc<str>) -> Effects {
+        let Some(cluster) = cx.clusters.iter().find(|c| c.config.name == *name) else { return Effects::NONE };
+        let Some(passthrough) = &mut self.passthrough else { return Effects::NONE };
         let machine = &mut passthrough.slots[slot].machine;
         let (own, before) = (standing_of(slot, cluster), machine.standing(name));
-        let standing =
-            self.fleet.as_ref().map_or(own, |fleet| fleet.member.slot_standing(name, slot, own, before));
+        let standing = cx.fleet.map_or(own, |fleet| fleet.member.slot_standing(name, slot, own, before));
         if standing != before {
             // A follower takes no step, but may lead later.
-            machine.observe(name.clone(), standing, self.around.clock.now());
+            machine.observe(name.clone(), standing, cx.now());
             let input = Input::Standing { cluster: name.clone(), standing, trouble: None };
-            self.step_slot(at, slot, |machine, moment| machine.step(input, moment));
+            return self.step_slot(cx, slot, |machine, moment| machine.step(input, moment));
         }
-    }
-
-    /// What this instance reports to its fleet of the brokers of slots.
-    pub(super) fn slot_votes(&self) -> BTreeMap<Arc<str>, Vec<Standing>> {
-        let votes = |cluster: &ClusterMonitor| {
-            let chains = self.chains.iter().filter(|chain| chain.clusters.contains(&cluster.config.name));
-            let slots = chains.map(|chain| chain.slot_machines().count()).max().filter(|slots| *slots > 0)?;
-            Some((cluster.config.name.clone(), (0..slots).map(|slot| standing_of(slot, cluster)).collect()))
-        };
-        self.clusters.iter().filter_map(votes).collect()
+        Effects::NONE
     }
 
     /// Goes on with the switches of slots whose fence the whole fleet has passed.
-    pub(super) fn pass_slot_fences(&mut self, at: usize) {
-        let Some(fleet) = &self.fleet else { return };
-        let fences = self.chains[at].slot_machines().filter_map(Machine::fence);
-        for generation in fences.filter(|fence| fleet.member.has_passed(*fence)).collect::<Vec<_>>() {
-            self.step_slots(at, &Input::Fenced { generation });
-        }
+    pub(super) fn pass_slot_fences(&self, cx: &Context<'_>) -> Effects {
+        let Some(fleet) = cx.fleet else { return Effects::NONE };
+        let fences = self.slot_machines().filter_map(Machine::fence);
+        let passed = fences.filter(|fence| fleet.member.has_passed(*fence));
+        Effects::NONE.then_each(passed, |chain, _, generation| chain.on_slots_fenced(generation))
     }
 
-    pub(super) fn step_slots(&mut self, at: usize, input: &Input) {
-        for slot in 0..self.slot_machines(at) {
-            self.step_slot(at, slot, |machine, moment| machine.step(input.clone(), moment));
-        }
+    pub(super) fn on_slots_fenced(&self, generation: u64) -> Effects {
+        Effects::NONE.then_each(0..self.slot_count(), move |chain, cx, slot| {
+            chain.step_slot(cx, slot, |machine, moment| machine.step(Input::Fenced { generation }, moment))
+        })
     }
 
-    pub(super) fn step_slot_timers(&mut self, at: usize, now: Now) {
-        for slot in 0..self.slot_machines(at) {
-            let passthrough = self.chains[at].passthrough.as_ref();
-            let deadline = passthrough.and_then(|p| p.slots[slot].machine.deadline());
-            if deadline.is_some_and(|due| due <= now) {
-                self.step_slot(at, slot, |machine, moment| machine.step(Input::Timer, moment));
+    pub(super) fn step_slot_timers(&self, now: Now) -> Effects {
+        Effects::NONE.then_each(0..self.slot_count(), move |chain, cx, slot| {
+            match chain.passthrough.as_ref().and_then(|p| p.slots[slot].machine.deadline()) {
+                Some(due) if due <= now => {
+                    chain.step_slot(cx, slot, |machine, moment| machine.step(Input::Timer, moment))
+                }
+                _ => Effects::NONE,
             }
-        }
+        })
     }
 
     /// Gives the slots the new configuration of their chain.
-    pub(super) fn configure_slots(&mut self, at: usize) {
-        let chain = &self.chains[at];
-        let (clusters, rules) = (chain.clusters.clone(), chain.rules.clone());
+    pub(super) fn configure_slots(&mut self) -> Effects {
+        let (clusters, rules) = (self.clusters.clone(), self.rules.clone());
         // A follower of a fleet takes no steps.
-        for slot in self.chains[at].passthrough.iter_mut().flat_map(|passthrough| &mut passthrough.slots) {
+        for slot in self.passthrough.iter_mut().flat_map(|passthrough| &mut passthrough.slots) {
             slot.machine.set_rules(clusters.clone(), rules.clone());
         }
-        for slot in 0..self.slot_machines(at) {
-            let (clusters, rules) = (clusters.clone(), rules.clone());
-            self.step_slot(at, slot, |machine, moment| machine.configure(clusters, rules, moment));
-        }
+        Effects::NONE.then_each(0..self.slot_count(), |chain, cx, slot| {
+            let (clusters, rules) = (chain.clusters.clone(), chain.rules.clone());
+            chain.step_slot(cx, slot, |machine, moment| machine.configure(clusters, rules, moment))
+        })
     }
 
     /// Number of slots that have a machine of their own.
-    pub(super) fn slot_machines(&self, at: usize) -> usize {
-        self.chains[at].passthrough.as_ref().map_or(0, |p| p.slots.len())
+    pub(super) fn slot_count(&self) -> usize {
+        self.passthrough.as_ref().map_or(0, |p| p.slots.len())
     }
 
     fn step_slot(
         &mut self,
-        at: usize,
+        cx: &Context<'_>,
         slot: usize,
         step: impl FnOnce(&mut Machine, &mut Moment<'_>) -> Vec<Action>,
-    ) {
-        if self.follows() {
-            return;
+    ) -> Effects {
+        if cx.follows() {
+            return Effects::NONE;
         }
-        let now = self.around.clock.now();
-        let Some(passthrough) = &mut self.chains[at].passthrough else { return };
-        let mut moment = Moment { now, generation: &mut self.generation, max_epoch: -1 };
+        let now = cx.now();
+        let Some(passthrough) = &mut self.passthrough else { return Effects::NONE };
+        let mut generation = cx.decisions.generation;
+        let mut moment = Moment { now, generation: &mut generation, max_epoch: -1 };
         let machine = &mut passthrough.slots[slot].machine;
         let actions = step(machine, &mut moment);
-        if self.fleet.is_some() {
+        if cx.fleet.is_some() {
             machine.hold_fence();
         }
-        for action in actions {
-            self.carry_out_slot(at, slot, action);
-        }
+        Effects::of([Effect::Count(generation)])
+            .then_each(actions, move |chain, cx, action| chain.carry_out_slot(cx, slot, action))
     }
 
-    fn carry_out_slot(&mut self, at: usize, slot: usize, action: Action) {
+    fn carry_out_slot(&mut self, cx: &Context<'_>, slot: usize, action: Action) -> Effects {
         match action {
             Action::Fence { generation } => {
-                if let Some(passthrough) = &mut self.chains[at].passthrough {
+                if let Some(passthrough) = &mut self.passthrough {
                     passthrough.slots[slot].fenced();
                 }
-                self.publish(generation);
-                let ticket = self.save();
-                self.await_fence(at, generation, ticket);
+                Effects::of([Effect::Publish(generation), Effect::Save])
+                    .then(move |chain, cx| chain.await_fence(cx, generation))
             }
-            Action::Activate { generation, .. } | Action::Close { generation } => self.publish(generation),
-            Action::Report(switch) => self.record_slot_switch(at, slot, &switch),
+            Action::Activate { generation, .. } | Action::Close { generation } => {
+                Effects::of([Effect::Publish(generation)])
+            }
+            Action::Report(switch) => self.record_slot_switch(cx, slot, &switch),
             // These belong to consumer drains, which passthrough mode does not have: it cannot tell consumers from producers.
             Action::Announce { generation }
             | Action::FenceConsumers { generation }
-            | Action::MoveConsumers { generation, .. } => self.publish(generation),
-            Action::Drained(_) => {}
+            | Action::MoveConsumers { generation, .. } => Effects::of([Effect::Publish(generation)]),
+            Action::Drained(_) => Effects::NONE,
         }
     }
 
-    fn record_slot_switch(&mut self, at: usize, slot: usize, switch: &Switch) {
+    fn record_slot_switch(&mut self, cx: &Context<'_>, slot: usize, switch: &Switch) -> Effects {
         let entry = SwitchStatus {
             generation: switch.generation,
             at_ms: Clock::unix_ms(),
             from: switch.from.as_deref().map(Into::into),
             to: switch.to.as_deref().map(Into::into),
             cause: Some(switch.reason),
-            reason: self.explain_slot_switch(slot, switch),
+            reason: explain_slot_switch(cx.clusters, slot, switch),
             caller: None,
             decided_in_ms: None,
             stranded: None,
@@ -148,25 +140,35 @@ impl Reconciler {
             transactions: None,
             interrupted: None,
         };
-        self.chains[at].record(entry, switch.reason);
-        self.save();
+        self.record(entry, switch.reason);
+        Effects::of([Effect::Save])
     }
+}
 
-    fn explain_slot_switch(&self, slot: usize, switch: &Switch) -> String {
-        let broker = |name: Option<&str>| {
-            let cluster = self.clusters.iter().find(|c| Some(&*c.config.name) == name);
-            let broker = cluster.and_then(|c| broker_of(slot, &c.shared));
-            broker.map_or("no broker".into(), |b| format!("{b} of {}", name.unwrap_or_default()))
-        };
-        let (from, to) = (broker(switch.from.as_deref()), broker(switch.to.as_deref()));
-        let why = match switch.reason {
-            Reason::QuorumLost => format!("{from} is unhealthy"),
-            Reason::Start => format!("start: {to} is the first that is healthy"),
-            Reason::QuorumBack | Reason::Failback => format!("{to} is healthy again"),
-            Reason::Command | Reason::Reconfigured | Reason::Behind => {
-                format!("the chain no longer has {from}")
-            }
-        };
-        format!("slot {slot}: {why}")
-    }
+/// What this instance reports to its fleet of the brokers of slots.
+pub(super) fn slot_votes(local: &Local<'_>) -> BTreeMap<Arc<str>, Vec<Standing>> {
+    let votes = |cluster: &ClusterMonitor| {
+        let chains = local.chains.iter().filter(|chain| chain.clusters.contains(&cluster.config.name));
+        let slots = chains.map(|chain| chain.slot_machines().count()).max().filter(|slots| *slots > 0)?;
+        Some((cluster.config.name.clone(), (0..slots).map(|slot| standing_of(slot, cluster)).collect()))
+    };
+    local.clusters.iter().filter_map(votes).collect()
+}
+
+fn explain_slot_switch(clusters: &[ClusterMonitor], slot: usize, switch: &Switch) -> String {
+    let broker = |name: Option<&str>| {
+        let cluster = clusters.iter().find(|c| Some(&*c.config.name) == name);
+        let broker = cluster.and_then(|c| broker_of(slot, &c.shared));
+        broker.map_or("no broker".into(), |b| format!("{b} of {}", name.unwrap_or_default()))
+    };
+    let (from, to) = (broker(switch.from.as_deref()), broker(switch.to.as_deref()));
+    let why = match switch.reason {
+        Reason::QuorumLost => format!("{from} is unhealthy"),
+        Reason::Start => format!("start: {to} is the first that is healthy"),
+        Reason::QuorumBack | Reason::Failback => format!("{to} is healthy again"),
+        Reason::Command | Reason::Reconfigured | Reason::Behind => {
+            format!("the chain no longer has {from}")
+        }
+    };
+    format!("slot {slot}: {why}")
 }

@@ -1,6 +1,16 @@
 //! Single steps of a reconciler whose loop does not run. No broker is asked, and the clock stands still.
 
-use super::{Surroundings, events::Event, reconciler::Reconciler, status::Draft};
+mod bench;
+mod chain;
+mod copies;
+mod fleet;
+
+use super::{
+    Surroundings,
+    events::Event,
+    observers::{lists::answer_query, readiness::ReadinessWatch, status::Draft},
+    reconciler::Reconciler,
+};
 use crate::{
     Fence,
     clock::Clock,
@@ -41,27 +51,34 @@ impl Fence for NeverPassed {
     }
 }
 
-fn start(state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
-    start_with(CONFIG, state)
-}
-
-fn start_with(config: &str, state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
-    let config = Config::parse(config, "pointsman.yaml", Path::new("")).expect("valid");
-    let around = Surroundings {
+fn surroundings() -> Surroundings {
+    Surroundings {
         clock: Clock::start(),
         fence: Arc::new(NeverPassed),
         dialer: Dialer::default(),
         metrics: vec![("main".into(), Arc::default())],
         audit: Arc::default(),
         changes: None,
+        answer: answer_query,
         tasks: Tasks::default(),
-    };
-    let (reconciler, events, _) = Reconciler::new(config, rules::ours(), around, Arc::new(Forgotten), state);
+    }
+}
+
+fn start(state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
+    start_with(CONFIG, state)
+}
+
+fn start_with(config: &str, state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
+    let config = Config::parse(config, "pointsman.yaml", Path::new("")).expect("valid");
+    let (reconciler, events, _) =
+        Reconciler::new(config, rules::ours(), surroundings(), Arc::new(Forgotten), state);
     (reconciler, events)
 }
 
 fn report(reconciler: &mut Reconciler, cluster: &str, standing: Standing) {
-    reconciler.step(0, Input::Standing { cluster: cluster.into(), standing, trouble: None });
+    reconciler.drive(0, |chain, cx| {
+        chain.step(cx, Input::Standing { cluster: cluster.into(), standing, trouble: None })
+    });
 }
 
 /// The state after a crash during a fence: no cluster is active, and the logs are open on `a`.
@@ -69,7 +86,7 @@ fn crashed_during_fence() -> State {
     let (mut reconciler, _events) = start(None);
     report(&mut reconciler, "a", Standing::Quorum);
     let generation = reconciler.chains[0].machine.since();
-    reconciler.step(0, Input::Fenced { generation });
+    reconciler.drive(0, |chain, cx| chain.step(cx, Input::Fenced { generation }));
     report(&mut reconciler, "a", Standing::Lost);
     reconciler.state()
 }
@@ -152,19 +169,20 @@ fn copying() -> (Reconciler, UnboundedReceiver<Event>, [TcpListener; 2]) {
         start_with(&config.replace("positions: one_log", "replication: synchronous"), None);
     report(&mut reconciler, "a", Standing::Quorum);
     let generation = reconciler.chains[0].machine.since();
-    reconciler.step(0, Input::Fenced { generation });
+    reconciler.drive(0, |chain, cx| chain.step(cx, Input::Fenced { generation }));
     (reconciler, events, brokers)
 }
 
 /// The tasks of the copier after a further round.
 fn copier_tasks(reconciler: &mut Reconciler) -> Tasks {
-    reconciler.check_logs(0, reconciler.around.clock.now());
+    reconciler.drive(0, |chain, cx| chain.check_logs(cx, cx.now()));
     let logs = reconciler.chains[0].one_log.as_ref().expect("one log");
     logs.copiers.to("b").expect("a copier").tasks().clone()
 }
 
 fn reports_panic(reconciler: &Reconciler) -> bool {
-    format!("{:?}", Draft::new(reconciler).finish().readiness)
+    let evidence = ReadinessWatch::default().readiness_evidence(reconciler, reconciler.around.clock.now());
+    format!("{:?}", Draft::new(reconciler, evidence).finish().readiness)
         .contains("a task of this instance has panicked")
 }
 

@@ -57,6 +57,20 @@ impl SyncSet {
         self.members = decided.into();
     }
 
+    /// The standbys that were reported behind in this term, with the reason. It forgets all reports.
+    pub(crate) fn take_reported(&mut self, present: u32) -> Vec<(ClusterId, String)> {
+        let reported = std::mem::take(&mut self.behind).into_iter().filter(|((_, term), _)| *term == present);
+        reported.map(|((standby, _), why)| (standby, why)).collect()
+    }
+
+    /// Answers the copiers whose generation all instances have.
+    pub(crate) fn confirm(&mut self, is_confirmed: impl Fn(u64) -> bool) {
+        for (generation, reply) in self.confirming.extract_if(.., |(generation, _)| is_confirmed(*generation))
+        {
+            let _ = reply.send(generation);
+        }
+    }
+
     pub(super) fn note_emptied(&mut self, standby: ClusterId, topic: &Arc<str>) {
         if self.members.awaited().any(|id| id == standby) {
             self.emptied.push((standby, topic.clone()));

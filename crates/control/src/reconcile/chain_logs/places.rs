@@ -1,7 +1,9 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, View};
+use crate::replication::{
+    Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, Side, View,
+};
 use pointsman_core::{
     Now,
     failover::moves::Step,
@@ -66,6 +68,38 @@ pub(crate) struct Copiers {
 impl Copiers {
     pub(crate) fn to(&self, standby: &str) -> Option<&Copier> {
         self.running.iter().find(|copier| *copier.clusters()[1].name == *standby)
+    }
+
+    /// Gives the copiers a new view, and returns its active cluster. `None` ends them.
+    pub(crate) fn show(&mut self, view: Option<View>) -> Option<ClusterId> {
+        let Some(view) = view else {
+            (self.views, self.running, self.storing) = (None, Vec::new(), Vec::new());
+            return None;
+        };
+        let source = view.clusters.home;
+        self.views.get_or_insert_with(|| watch::Sender::new(view.clone())).send_replace(view);
+        Some(source)
+    }
+
+    /// On a follower: drops what waits for a decision of this instance.
+    pub(crate) fn refuse_waiting(&mut self) {
+        self.storing.clear();
+        // Only the leader can hold produces, and the delivery keeps its partitions while it waits.
+        (self.hold, self.replayed) = (None, None);
+    }
+
+    /// Answers the copiers whose changes are stored.
+    pub(crate) fn confirm(&mut self, is_stored: impl Fn(u64) -> bool) {
+        self.storing
+            .extract_if(.., |(generation, _)| is_stored(*generation))
+            .for_each(|(_, reply)| _ = reply.send(()));
+    }
+
+    /// Ends the copiers that serve none of these pairs, and leaves in `pairs` those that need a new one.
+    pub(crate) fn keep_only(&mut self, pairs: &mut Vec<[Side; 2]>) {
+        self.in_use.clear();
+        self.running.retain(|copier| pairs.iter().any(|pair| copier.serves(pair)));
+        pairs.retain(|pair| !self.running.iter().any(|copier| copier.serves(pair)));
     }
 
     /// Those of these topics that are to be copied.

@@ -2,8 +2,8 @@
 
 use super::super::{
     beacons::{self, Beacon, Duty},
-    membership::Fleet,
-    reconciler::Reconciler,
+    context::Local,
+    membership::{Fleet, FleetEffect},
 };
 use crate::{clock::Clock, peers::PeerNews, state::Batch};
 use pointsman_core::{
@@ -17,16 +17,27 @@ use pointsman_core::{
 };
 use std::sync::Arc;
 
-impl Reconciler {
-    pub(in super::super) fn on_peer(&mut self, from: PeerId, news: PeerNews) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        let Some(peering) = &mut fleet.peering else { return };
-        fleet.member.tick(Clock::boot_time());
-        let failsafe = &mut fleet.member.failsafe;
+impl Fleet {
+    #[must_use]
+    pub(in super::super) fn on_peer(
+        &mut self,
+        local: &Local<'_>,
+        from: PeerId,
+        news: PeerNews,
+    ) -> Option<FleetEffect> {
+        let peering = self.peering.as_mut()?;
+        self.member.tick(Clock::boot_time());
+        let failsafe = &mut self.member.failsafe;
         let (message, _room) = match news {
             PeerNews::Message(message, room) => (message, room),
-            PeerNews::Alive => return failsafe.on_alive(from),
-            PeerNews::Ended => return failsafe.on_ended(from),
+            PeerNews::Alive => {
+                failsafe.on_alive(from);
+                return None;
+            }
+            PeerNews::Ended => {
+                failsafe.on_ended(from);
+                return None;
+            }
         };
         match message {
             Message::Ask(ask) => {
@@ -37,88 +48,82 @@ impl Reconciler {
             Message::Vouch(ask) => failsafe.on_vouch(from, ask),
             Message::Goodbye(needed) => {
                 failsafe.on_goodbye(from, needed);
-                fleet.update_peers();
+                self.update_peers();
             }
-            Message::Pull(number) => peering.on_pull(from, number, failsafe, &fleet.journals),
+            Message::Pull(number) => peering.on_pull(from, number, failsafe, &self.journals),
             Message::Facts(batches) => {
-                let is_fresh = fleet.member.lease().is_current();
+                let is_fresh = self.member.lease().is_current();
                 let batches = batches.iter().map(|(number, text)| Batch::parse(Some((from, *number)), text));
-                let facts = self.learn_of_groups(batches.collect());
-                self.learn_of_logs(facts, is_fresh);
+                let facts = self.learn_of_groups(local, batches.collect());
+                return Some(FleetEffect::Learn { facts, is_fresh });
             }
-            Message::Changed(revision) => fleet.link.announce(revision),
-            Message::Lost(clusters) => fleet.member.on_lost(from, clusters),
-            Message::Suspect(name) => {
-                if let Some(cluster) = self.cluster(&name) {
-                    cluster.health.probe_all();
-                }
-            }
+            Message::Changed(revision) => self.link.announce(revision),
+            Message::Lost(clusters) => self.member.on_lost(from, clusters),
+            Message::Suspect(name) => return Some(FleetEffect::Probe(name)),
         }
+        None
     }
 
     /// Sends what is due.
-    pub(super) fn contact_peers(&mut self) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        let (Some(peering), now) = (&mut fleet.peering, self.around.clock.now()) else { return };
-        let failsafe = &mut fleet.member.failsafe;
+    pub(in super::super) fn contact_peers(&mut self, local: &Local<'_>) {
+        let (Some(peering), now) = (&mut self.peering, local.now()) else { return };
+        let failsafe = &mut self.member.failsafe;
         if let Some(ask) = failsafe.ask() {
             failsafe.others().for_each(|member| peering.messenger.send(member.id, Message::Ask(ask)));
         }
         peering.pull(failsafe, now);
-        let lost = self.clusters.iter().filter(|of| of.health.verdict().standing == Standing::Lost);
+        let lost = local.clusters.iter().filter(|of| of.health.verdict().standing == Standing::Lost);
         peering.note_lost(lost.map(|of| of.config.name.clone()).collect());
-        for cluster in &self.clusters {
+        for cluster in local.clusters {
             peering.note_healthy(&cluster.config.name, cluster.health.verdict().healthy, now);
         }
     }
 
-    pub(in super::super) fn suspect(&mut self, cluster: &Arc<str>) {
-        if let Some(peering) = self.fleet.as_mut().and_then(|fleet| fleet.peering.as_mut()) {
-            peering.suspect(cluster, self.around.clock.now());
+    pub(in super::super) fn suspect(&mut self, local: &Local<'_>, cluster: &Arc<str>) {
+        if let Some(peering) = &mut self.peering {
+            peering.suspect(cluster, local.now());
         }
     }
 
     /// The last thing that the loop does: the others may serve without asking this instance from now on.
-    pub(in super::super) fn say_goodbye(&self) {
-        let Some(fleet) = &self.fleet else { return };
-        let Some(peering) = &fleet.peering else { return };
-        fleet.permit.set(Now::ZERO, true, Clock::boot_time);
-        peering.leave(&fleet.member.failsafe, &fleet.journals);
-        self.update_beacons(true);
+    pub(in super::super) fn say_goodbye(&self, local: &Local<'_>) {
+        let Some(peering) = &self.peering else { return };
+        self.permit.set(Now::ZERO, true, Clock::boot_time);
+        peering.leave(&self.member.failsafe, &self.journals);
+        self.update_beacons(local, true);
     }
 
     /// A slow etcd suspends nothing: the leader may go on, and abort the transactions that have begun meanwhile.
-    pub(super) fn suspend_switches(&mut self) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        let is_suspended = fleet.member.is_cut_off() && fleet.member.lease().is_current();
-        if std::mem::replace(&mut fleet.is_suspended, is_suspended) != is_suspended
-            && fleet.state.chains.values().any(|chain| chain.failover.without_parting().is_some())
+    #[must_use]
+    pub(in super::super) fn suspend_switches(&mut self) -> Option<FleetEffect> {
+        let is_suspended = self.member.is_cut_off() && self.member.lease().is_current();
+        if std::mem::replace(&mut self.is_suspended, is_suspended) != is_suspended
+            && self.state.chains.values().any(|chain| chain.failover.without_parting().is_some())
         {
-            self.adopt_decisions();
+            return Some(FleetEffect::Adopt);
         }
+        None
     }
 
-    pub(super) fn start_beacons(&self) {
-        let Some(fleet) = &self.fleet else { return };
-        let Some(peering) = &fleet.peering else { return };
-        let (duties, left) = (peering.duty.subscribe(), fleet.link.left.clone());
+    pub(in super::super) fn start_beacons(&self, local: &Local<'_>) {
+        let Some(peering) = &self.peering else { return };
+        let (duties, left) = (peering.duty.subscribe(), self.link.left.clone());
         // Not ended by the token: the last beacon follows the goodbye.
-        self.around.tasks.tracker.spawn(beacons::run(
+        local.around.tasks.tracker.spawn(beacons::run(
             duties,
             left,
-            self.around.dialer.clone(),
-            self.events.clone(),
+            local.around.dialer.clone(),
+            local.events.clone(),
         ));
     }
 
-    pub(super) fn update_beacons(&self, has_ended: bool) {
-        let Some(fleet) = &self.fleet else { return };
-        let Some(peering) = &fleet.peering else { return };
-        let (member, failsafe, own) = (&fleet.member, &fleet.member.failsafe, peering.messenger.peers.own());
+    pub(in super::super) fn update_beacons(&self, local: &Local<'_>, has_ended: bool) {
+        let Some(peering) = &self.peering else { return };
+        let (member, failsafe, own) = (&self.member, &self.member.failsafe, peering.messenger.peers.own());
         let places = || {
-            let mut all = beacons::places(&self.config);
+            let mut all = beacons::places(local.config);
             for place in &mut all {
-                let known = self.clusters.iter().find(|of| of.config.name == place.cluster.name);
+                let known = local.clusters.iter().find(|of| of.config.name == place.cluster.name);
                 place.servers = known.map(|of| of.shared.bootstrap.clone()).unwrap_or_default();
             }
             all
@@ -132,8 +137,8 @@ impl Reconciler {
         let duty = if has_ended && own.failsafe_timeout.is_some() {
             write(None)
         } else if member.is_cut_off() && failsafe.is_armed() {
-            write(Some(Versions { roster: failsafe.roster().version, generation: fleet.state.generation }))
-        } else if fleet.figures.awaits_members && !failsafe.roster().has(own.id) {
+            write(Some(Versions { roster: failsafe.roster().version, generation: self.state.generation }))
+        } else if self.figures.awaits_members && !failsafe.roster().has(own.id) {
             Duty::Await(failsafe.others().map(|of| of.id).collect(), places())
         } else {
             Duty::Idle
@@ -143,15 +148,12 @@ impl Reconciler {
 
     /// Ends the wait for former members, and returns their names.
     pub(in super::super) fn forget_members(&mut self) -> Vec<Arc<str>> {
-        let Some(fleet) = &mut self.fleet else { return Vec::new() };
-        let awaited = fleet.member.failsafe.awaited();
-        fleet.member.failsafe.forget();
-        fleet.link.wake();
+        let awaited = self.member.failsafe.awaited();
+        self.member.failsafe.forget();
+        self.link.wake();
         awaited
     }
-}
 
-impl Fleet {
     /// The facts of those batches that this instance has not had yet.
     pub(super) fn new_facts(&mut self, mut batches: Vec<Batch>, now: Now) -> Vec<(Arc<str>, Fact)> {
         batches.retain(|batch| self.peering.as_mut().is_none_or(|peering| peering.is_new(batch, now)));

@@ -1,87 +1,93 @@
 //! The stored state on each instance of a fleet: its decisions and identifiers are copied, published and confirmed.
 
-use super::super::{chain::Chain, cluster::ClusterMonitor, events::Event, reconciler::Reconciler};
+use super::super::{
+    Surroundings,
+    chain::Chain,
+    cluster::ClusterMonitor,
+    context::Local,
+    membership::{Fleet, FleetEffect},
+    virtual_cluster::VirtualCluster,
+};
 use crate::state::{ChainState, State};
 use pointsman_core::{
     Now,
     failover::{Consumers, Saved},
     fleet::{Lease, Progress},
-    limits::{FENCE_WAIT, SETTLE_WAIT},
     rules::Side,
     snapshot::{self, ChainIndex, Snapshot},
 };
 use std::sync::Arc;
-use tokio::time::timeout;
 
-impl Reconciler {
-    /// Adopts a state that another instance has stored.
-    pub(super) fn adopt(&mut self, state: Arc<State>) {
-        let Some(fleet) = &mut self.fleet else { return };
-        let (before, state) = (std::mem::replace(&mut fleet.state, state), &fleet.state);
-        for cluster in &mut self.clusters {
+impl Fleet {
+    /// Takes a state that another instance has stored, and passes its identifiers and groups on.
+    pub(in super::super) fn replace_state(
+        &mut self,
+        state: Arc<State>,
+        clusters: &mut [ClusterMonitor],
+        virtual_clusters: &[VirtualCluster],
+        chains: &[Chain],
+    ) {
+        let (before, state) = (std::mem::replace(&mut self.state, state), &self.state);
+        for cluster in clusters {
             state.clusters.get(&cluster.config.name).into_iter().for_each(|stored| cluster.adopt(stored));
         }
-        for of in &self.virtual_clusters {
+        for of in virtual_clusters {
             let [old, new] = [&before, state].map(|state| state.virtual_clusters.get(&of.config.name));
             if let Some(new) = new.filter(|_| old != new) {
                 of.topic_ids.adopt(&new.incarnations, &new.topic_ids);
             }
         }
-        for chain in &self.chains {
+        for chain in chains {
             let [old, new] = [&before, state].map(|state| state.chains.get(&chain.id).map(|c| &c.groups));
             if let Some(new) = new.filter(|_| old != new) {
                 chain.handover.groups.merge(new);
             }
         }
-        self.adopt_decisions();
     }
 
-    /// Sets all machines to the stored state, and publishes that.
-    pub(in super::super) fn adopt_decisions(&mut self) {
-        self.virtual_clusters.iter_mut().for_each(|of| of.proposed_chain = None);
-        self.adopt_routing();
-        self.start_unrouted();
-        let Some(fleet) = &mut self.fleet else { return };
-        let (now, nothing) = (self.around.clock.now(), ChainState::default());
-        for (chain, notes) in self.chains.iter_mut().zip(&fleet.chains) {
+    /// Gives each chain its part of the stored state.
+    pub(in super::super) fn adopt_chains(
+        &self,
+        chains: &mut [Chain],
+        clusters: &[ClusterMonitor],
+        around: &Surroundings,
+    ) {
+        let (now, nothing) = (around.clock.now(), ChainState::default());
+        for (chain, notes) in chains.iter_mut().zip(&self.chains) {
             let name = chain.name.clone();
-            let stored = fleet.state.chain(&chain.id, &name, &chain.clusters).unwrap_or(&nothing);
+            let stored = self.state.chain(&chain.id, &name, &chain.clusters).unwrap_or(&nothing);
             let saved = &stored.failover;
             if let Some(passthrough) = &mut chain.passthrough {
-                passthrough.adopt(saved, fleet.member.lease() == Lease::ServingWithout, now);
+                passthrough.adopt(saved, self.member.lease() == Lease::ServingWithout, now);
             }
             // Without etcd a drain lasts until `end_drains` ends it.
             let is_alone = match saved.trailing {
                 true => notes.ended_alone == saved.since,
                 false => {
-                    fleet.member.lease() == Lease::ServingWithout
+                    self.member.lease() == Lease::ServingWithout
                         && (saved.active.is_some() || notes.may_resume)
                 }
             };
-            let suspended = saved.without_parting().filter(|_| fleet.is_suspended);
+            let suspended = saved.without_parting().filter(|_| self.is_suspended);
             let saved =
                 if is_alone { saved.without_etcd() } else { suspended.unwrap_or_else(|| saved.clone()) };
             let point = chain.handover.point.generation;
-            chain.adopt(&saved, stored, &self.clusters, now);
+            chain.adopt(&saved, stored, clusters, now);
             if chain.handover.point.generation > point && !chain.replication.keeps_offsets() {
                 let (groups, point) = (chain.handover.groups.clone(), chain.handover.point.clone());
-                self.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
+                around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
             }
         }
-        self.generation = fleet.state.generation;
-        self.adopt_placements();
-        let snapshot = self.snapshot();
-        self.install(snapshot);
     }
 
     /// Without etcd: ends the drains that instances with etcd have ended by now.
-    pub(super) fn end_drains(&mut self) {
-        let Some(fleet) = self.fleet.as_mut().filter(|fleet| fleet.member.lease() == Lease::ServingWithout)
-        else {
-            return;
-        };
-        let (alone, mut has_ended) = (self.around.clock.now().saturating_sub(fleet.held_at), false);
-        for (Chain { machine, rules, .. }, notes) in self.chains.iter().zip(&mut fleet.chains) {
+    #[must_use]
+    pub(in super::super) fn end_drains(&mut self, local: &Local<'_>) -> Option<FleetEffect> {
+        if self.member.lease() != Lease::ServingWithout {
+            return None;
+        }
+        let (alone, mut has_ended) = (local.now().saturating_sub(self.held_at), false);
+        for (Chain { machine, rules, .. }, notes) in local.chains.iter().zip(&mut self.chains) {
             if machine.trailing() && (machine.fence().is_some() || alone >= rules.consumer_drain) {
                 notes.ended_alone = machine.since();
                 notes.drain = Some((machine.since(), Progress::Committed));
@@ -92,49 +98,22 @@ impl Reconciler {
             tracing::warn!(
                 "consumers leave the old cluster without etcd; records that they have not read stay there"
             );
-            self.adopt_decisions();
+            return Some(FleetEffect::Adopt);
         }
-    }
-
-    /// Publishes the snapshot of a stored state, and confirms it when all connections have left older ones.
-    pub(super) fn install(&mut self, snapshot: Snapshot) {
-        let (before, now) = (self.snapshots.borrow().clone(), self.around.clock.now());
-        for new in &snapshot.virtual_clusters {
-            let old = before.virtual_cluster(&new.name).into_iter().flat_map(|old| &old.chains);
-            old.zip(&new.chains).for_each(|(old, new)| prepare_tables(old, new, now));
-            before.virtual_cluster(&new.name).into_iter().for_each(|old| new.prepare_arrivals(old, now));
-        }
-        let names: Vec<_> = snapshot.virtual_clusters.iter().map(|v| v.name.clone()).collect();
-        let (fence, events, generation) =
-            (self.around.fence.clone(), self.events.clone(), snapshot.generation);
-        self.send_snapshot(snapshot);
-        let awaits_routing = self.virtual_clusters.iter().any(|of| of.awaits_routing);
-        let wait = if awaits_routing { SETTLE_WAIT } else { FENCE_WAIT };
-        let copies = self.end_fenced_copies();
-        self.around.tasks.spawn(async move {
-            let all = async {
-                for name in &names {
-                    fence.passed(name, generation).await;
-                }
-            };
-            // A connection that takes longer adopts the snapshot before it moves another byte.
-            drop(timeout(wait, all).await);
-            copies.await;
-            events.send(Event::Passed(generation));
-        });
+        None
     }
 
     /// Gives all topics of the active clusters their virtual ids: a client may have got one from another instance.
-    pub(super) fn learn_topics(&mut self) {
-        let Some(fleet) = &mut self.fleet else { return };
-        for (at, (chain, notes)) in self.chains.iter().zip(&mut fleet.chains).enumerate() {
-            let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
-            let of = self.virtual_clusters.iter().find(|v| chain.is_of(&v.config.name));
+    pub(super) fn learn_topics(&mut self, local: &Local<'_>) {
+        for (at, (chain, notes)) in local.chains.iter().zip(&mut self.chains).enumerate() {
+            let active = local.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
+            let of = local.virtual_clusters.iter().find(|v| chain.is_of(&v.config.name));
             let (Some(active), Some(of)) = (active, of) else { continue };
             let topology = active.shared.topology.load();
             let known = (chain.machine.since(), topology.revision);
             if std::mem::replace(&mut notes.topics, known) != known {
-                let place = ChainIndex(self.chains[..at].iter().filter(|c| c.is_of(&of.config.name)).count());
+                let place =
+                    ChainIndex(local.chains[..at].iter().filter(|c| c.is_of(&of.config.name)).count());
                 let is_own =
                     |topic: &str| of.routes.as_ref().is_none_or(|routes| routes.leads_to(topic, place));
                 for topic in topology.topics.values().filter(|topic| is_own(&topic.name)) {
@@ -142,6 +121,15 @@ impl Reconciler {
                 }
             }
         }
+    }
+}
+
+/// Prepares the shared tables for a snapshot that is about to be published.
+pub(in super::super) fn prepare_snapshot(before: &Snapshot, snapshot: &Snapshot, now: Now) {
+    for new in &snapshot.virtual_clusters {
+        let old = before.virtual_cluster(&new.name).into_iter().flat_map(|old| &old.chains);
+        old.zip(&new.chains).for_each(|(old, new)| prepare_tables(old, new, now));
+        before.virtual_cluster(&new.name).into_iter().for_each(|old| new.prepare_arrivals(old, now));
     }
 }
 

@@ -1,8 +1,8 @@
 //! The stored placements of migrated topics, as an instance of a fleet adopts them.
 
 use super::super::{
-    chain::Chain, cluster::ClusterMonitor, migrated_chains::places, migration::conflict,
-    reconciler::Reconciler, virtual_cluster::VirtualCluster,
+    chain::Chain, cluster::ClusterMonitor, membership::Fleet, migrated_chains::places, migration::conflict,
+    virtual_cluster::VirtualCluster,
 };
 use crate::{clock::Clock, state::State};
 use pointsman_core::{
@@ -13,39 +13,42 @@ use pointsman_core::{
 };
 use std::collections::BTreeSet;
 
-impl Reconciler {
+impl Fleet {
     /// Sets barriers and placements to the stored ones.
-    pub(super) fn adopt_placements(&mut self) {
-        self.check_placements();
-        let Some(fleet) = &self.fleet else { return };
-        for of in &mut self.virtual_clusters {
-            let stored = fleet.state.virtual_clusters.get(&of.config.name).cloned().unwrap_or_default();
+    pub(in super::super) fn adopt_placements(
+        &self,
+        virtual_clusters: &mut [VirtualCluster],
+        chains: &[Chain],
+        clusters: &[ClusterMonitor],
+        now: Now,
+    ) {
+        for of in virtual_clusters {
+            let stored = self.state.virtual_clusters.get(&of.config.name).cloned().unwrap_or_default();
             of.barrier = stored.barrier;
             // Sessions tell placements apart by their address.
             if stored.migrated != of.placements {
                 let before = of.placements.clone();
-                of.set_placements(stored.migrated, &self.chains, self.around.clock.now());
-                refresh_chains(of, &before, &self.chains, &self.clusters);
+                of.set_placements(stored.migrated, chains, now);
+                refresh_chains(of, &before, chains, clusters);
             }
         }
     }
 
     /// Ends the permit if the configuration cannot serve the stored routing or placements. The leader cannot compare the digests of an instance that
     /// reloads, joins or has no lease while it stores them.
-    fn check_placements(&mut self) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        let mut stored = fleet.state.virtual_clusters.iter();
-        fleet.routing.conflict = fleet.routing_conflict();
-        let found = fleet
+    pub(in super::super) fn check_placements(&mut self, config: &Config) {
+        let mut stored = self.state.virtual_clusters.iter();
+        self.routing.conflict = self.routing_conflict();
+        let found = self
             .routing
             .conflict
             .clone()
-            .or_else(|| stored.find_map(|(name, of)| conflict(&self.config, name, &of.migrated)));
-        if let Some(why) = found.as_ref().filter(|_| found != fleet.migrations.conflict) {
+            .or_else(|| stored.find_map(|(name, of)| conflict(config, name, &of.migrated)));
+        if let Some(why) = found.as_ref().filter(|_| found != self.migrations.conflict) {
             tracing::error!("{why}. Clients are refused: give this instance the configuration of the leader");
-            fleet.permit.set(Now::ZERO, true, Clock::boot_time);
+            self.permit.set(Now::ZERO, true, Clock::boot_time);
         }
-        fleet.migrations.conflict = found;
+        self.migrations.conflict = found;
     }
 }
 

@@ -8,7 +8,15 @@
 //! Each step is a function of the stored state, and the leader adopts it as its followers do. So any leader can make the next one, even one
 //! that cannot serve with the old routing. Other clusters in a chain need no fence: they go with an ordinary proposal.
 
-use super::super::{chain::Chain, chain_logs::ChainLogs, reconciler::Reconciler};
+use super::super::{
+    chain::Chain,
+    chain_logs::ChainLogs,
+    context::Local,
+    membership::{Fleet, FleetEffect},
+    migration::stranded_migrations,
+    replication::toggled_copiers,
+    reroutes::reroutes,
+};
 use crate::state::{
     Proposal, State,
     routing::{Place, Rerouting, StoredRouting},
@@ -23,25 +31,24 @@ use std::{
 };
 use tokio::time::timeout;
 
-impl Reconciler {
+impl Fleet {
     /// Adds the routing to an ordinary proposal. The first one is that of the first leader.
-    pub(super) fn add_routing(&mut self, state: &mut State) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        for config in &self.config.virtual_clusters {
+    pub(super) fn add_routing(&mut self, local: &Local<'_>, state: &mut State) {
+        for config in &local.config.virtual_clusters {
             let name = &config.name;
             let Some((of, proposed)) =
-                fleet.routing.of.get_mut(name).zip(state.virtual_clusters.get_mut(name))
+                self.routing.of.get_mut(name).zip(state.virtual_clusters.get_mut(name))
             else {
                 continue;
             };
-            let mut stored = fleet.state.routing(name).cloned().unwrap_or_else(|| {
+            let mut stored = self.state.routing(name).cloned().unwrap_or_else(|| {
                 let known = of.applied.as_deref().cloned().unwrap_or_default();
                 Arc::new(StoredRouting { routing: Routing::of(config), fence: None, next: None, ..known })
             });
             if take(&mut of.is_decided) {
                 Arc::make_mut(&mut stored).routing = of.wanted.clone();
             }
-            for chain in self.chains.iter().filter(|chain| chain.is_of(name)).skip(stored.places.len()) {
+            for chain in local.chains.iter().filter(|chain| chain.is_of(name)).skip(stored.places.len()) {
                 Arc::make_mut(&mut stored)
                     .places
                     .push(Place { name: chain.id.own_name().map(Into::into), since: 0 });
@@ -51,47 +58,42 @@ impl Reconciler {
     }
 
     /// Makes the next step of a change. An ordinary proposal has to follow in the same round.
-    pub(super) fn advance_routing(&mut self) {
-        self.report_moves();
-        let (Some(fleet), now) = (self.fleet.as_deref_mut(), self.around.clock.now()) else { return };
-        let (election, mut names) = (fleet.member.leads(), Vec::new());
-        for (name, of) in &mut fleet.routing.of {
+    #[must_use]
+    pub(in super::super) fn advance_routing(&mut self, local: &Local<'_>) -> Option<FleetEffect> {
+        self.report_moves(local);
+        let now = local.now();
+        let (election, mut names) = (self.member.leads(), Vec::new());
+        for (name, of) in &mut self.routing.of {
             let is_open =
-                fleet.state.routing(name).is_some_and(|stored| stored.fence.is_some() || of.is_pending());
+                self.state.routing(name).is_some_and(|stored| stored.fence.is_some() || of.is_pending());
             if !is_open || election.is_none() {
                 of.report.obstacle = None;
             }
             names.extend(is_open.then(|| name.clone()));
         }
         // No decision may be dropped for a step.
-        let is_idle = fleet
+        let is_idle = self
             .leading
             .as_ref()
-            .map_or(fleet.routing.conflict.is_some(), |of| of.proposal.is_none() && !of.has_changes);
-        let Some(election) =
-            election.filter(|_| is_idle && !fleet.routing.awaits_step(fleet.state.generation, now))
-        else {
-            return;
-        };
-        for name in names {
-            if self.step_routing(&name, election).is_some() {
-                return;
-            }
-        }
+            .map_or(self.routing.conflict.is_some(), |of| of.proposal.is_none() && !of.has_changes);
+        let election =
+            election.filter(|_| is_idle && !self.routing.awaits_step(self.state.generation, now))?;
+        names.iter().find_map(|name| self.step_routing(local, name, election))
     }
 
     /// A restart allows topics to move without their records. The status says so while the rollout can still be stopped.
-    fn report_moves(&mut self) {
-        let now = self.around.clock.now();
-        let Some(fleet) = self.fleet.as_ref().filter(|fleet| now >= fleet.routing.moves_at) else { return };
-        let moves = fleet.routing.of.iter().map(|(name, of)| {
+    fn report_moves(&mut self, local: &Local<'_>) {
+        let now = local.now();
+        if now < self.routing.moves_at {
+            return;
+        }
+        let moves = self.routing.of.iter().map(|(name, of)| {
             let config = (of.is_pending() && of.report.by_restart).then(|| self.wanted_config(name))??;
-            Some(self.reroutes(&config).first()?.trim_end_matches(": needs a restart").to_owned())
+            Some(reroutes(local, &config).first()?.trim_end_matches(": needs a restart").to_owned())
         });
         let moves: Vec<_> = moves.collect();
-        let Some(fleet) = &mut self.fleet else { return };
-        fleet.routing.moves_at = now + ROUTING_RETRY;
-        for (of, moves) in fleet.routing.of.values_mut().zip(moves) {
+        self.routing.moves_at = now + ROUTING_RETRY;
+        for (of, moves) in self.routing.of.values_mut().zip(moves) {
             if let Some(line) = moves.as_ref().filter(|_| of.report.moves.is_none()) {
                 tracing::warn!("when all instances are restarted with this file: {line}");
             }
@@ -101,31 +103,30 @@ impl Reconciler {
 
     /// The file with only this virtual cluster.
     fn wanted_config(&self, name: &str) -> Option<Config> {
-        let fleet = self.fleet.as_ref()?;
-        let mut config = fleet.routing.file.with_unrouted(fleet.state.unrouted());
+        let mut config = self.routing.file.with_unrouted(self.state.unrouted());
         config.virtual_clusters.retain(|of| *of.name == *name);
         Some(config)
     }
 
     /// `None`: there is nothing to store now.
-    fn step_routing(&mut self, name: &Arc<str>, election: u64) -> Option<()> {
-        let (fleet, now) = (self.fleet.as_ref()?, self.around.clock.now());
-        let (of, stored) = (fleet.routing.of.get(name)?, fleet.state.routing(name)?);
+    fn step_routing(&mut self, local: &Local<'_>, name: &Arc<str>, election: u64) -> Option<FleetEffect> {
+        let now = local.now();
+        let (of, stored) = (self.routing.of.get(name)?, self.state.routing(name)?);
         let fence = stored.fence;
         let is_agreed = of.is_pending()
             && stored.next.as_ref().is_none_or(|next| *next == of.wanted)
             && now >= of.check_at
-            && fleet.routing.all(name, &fleet.member).any(|report| report.is_fresh)
-            && fleet.routing.lacking(name, &of.report.wanted, &fleet.member, &fleet.digests).is_empty();
+            && self.routing.all(name, &self.member).any(|report| report.is_fresh)
+            && self.routing.lacking(name, &of.report.wanted, &self.member, &self.digests).is_empty();
         if !is_agreed {
             return fence.and_then(|_| self.store_fence(name, false, election));
         }
         let needs_fence = fence.is_some() || self.follows() || of.wanted.shape() != of.report.shape;
-        if fence.is_some_and(|fence| !self.is_confirmed(fence) || !self.has_polled(name, fence)) {
+        if fence.is_some_and(|fence| !self.member.has_passed(fence) || !self.has_polled(local, name, fence)) {
             return None;
         }
-        let next = self.rerouted(name, needs_fence)?;
-        let of = self.fleet.as_mut()?.routing.of.get_mut(name)?;
+        let next = self.rerouted(local, name, needs_fence)?;
+        let of = self.routing.of.get_mut(name)?;
         let before = std::mem::replace(&mut of.report.obstacle, next.as_ref().err().cloned());
         match next {
             Err(why) => {
@@ -139,31 +140,34 @@ impl Reconciler {
                 for line in moved {
                     tracing::warn!("all instances were restarted, so this is applied: {line}");
                 }
-                self.store_step(state, election)
+                Some(FleetEffect::Reroute { state: state.into(), election })
             }
             Ok(_) if needs_fence => self.store_fence(name, true, election),
             Ok(_) => {
                 of.is_decided = true;
-                self.decide();
-                Some(())
+                Some(FleetEffect::Decide)
             }
         }
     }
 
     /// The next state with the routing of the file and what that moves, or the obstacle to it.
-    fn rerouted(&self, name: &str, needs_fence: bool) -> Option<Result<(State, Vec<String>), String>> {
-        let fleet = self.fleet.as_ref()?;
+    fn rerouted(
+        &self,
+        local: &Local<'_>,
+        name: &str,
+        needs_fence: bool,
+    ) -> Option<Result<(State, Vec<String>), String>> {
         let is_migrating =
-            fleet.migrations.jobs.is_busy() || self.virtual_clusters.iter().any(|of| of.barrier.is_some());
-        if needs_fence && !self.follows() && (is_migrating || self.chains.iter().any(is_switching)) {
+            self.migrations.jobs.is_busy() || local.virtual_clusters.iter().any(|of| of.barrier.is_some());
+        if needs_fence && !self.follows() && (is_migrating || local.chains.iter().any(is_switching)) {
             return Some(Err("a switch or a migration is in progress".into()));
         }
         let config = self.wanted_config(name)?;
-        let (moved, all) = (self.reroutes(&config), || fleet.routing.all(name, &fleet.member));
+        let (moved, all) = (reroutes(local, &config), || self.routing.all(name, &self.member));
         // An instance that was restarted with an old file must not move topics because the others have failed.
         // One that cannot serve with the stored routing does not know which topics would move.
         let may_move = !moved.is_empty() || self.follows();
-        if let Some(instance) = fleet.routing.of.get(name)?.lost.as_ref().filter(|_| may_move) {
+        if let Some(instance) = self.routing.of.get(name)?.lost.as_ref().filter(|_| may_move) {
             return Some(Err(format!(
                 "instance {instance} has failed with another file, or serves without etcd: start it, or restart the others to go on without it"
             )));
@@ -171,8 +175,8 @@ impl Reconciler {
         let refused = moved.first().filter(|_| !all().all(|report| report.by_restart)).cloned();
         if let Some(why) = refused
             .into_iter()
-            .chain(self.toggled_copiers(&config))
-            .chain(self.stranded_migrations(&config))
+            .chain(toggled_copiers(local, &config))
+            .chain(stranded_migrations(local, &config))
             .next()
         {
             return Some(Err(why));
@@ -193,19 +197,19 @@ impl Reconciler {
     }
 
     /// Whether the leader knows the topics that clients of other instances have created before the fence. The first call asks for them.
-    fn has_polled(&mut self, name: &str, fence: u64) -> bool {
-        let Some(of) = self.fleet.as_mut().and_then(|fleet| fleet.routing.of.get_mut(name)) else {
+    fn has_polled(&mut self, local: &Local<'_>, name: &str, fence: u64) -> bool {
+        let Some(of) = self.routing.of.get_mut(name) else {
             return false;
         };
         if of.polled.0 != fence {
             of.polled = (fence, Arc::default());
             let is_active = |cluster: &Arc<str>| {
-                self.chains.iter().any(|chain| chain.is_of(name) && chain.machine.active() == Some(cluster))
+                local.chains.iter().any(|chain| chain.is_of(name) && chain.machine.active() == Some(cluster))
             };
-            let active = self.clusters.iter().filter(|cluster| is_active(&cluster.config.name));
+            let active = local.clusters.iter().filter(|cluster| is_active(&cluster.config.name));
             let (polls, done): (Vec<_>, _) =
                 (active.map(|cluster| cluster.refresher.poll()).collect(), of.polled.1.clone());
-            self.around.tasks.spawn(async move {
+            local.around.tasks.spawn(async move {
                 let all = async {
                     for poll in polls {
                         poll.await;
@@ -219,36 +223,30 @@ impl Reconciler {
     }
 
     fn next_state(&self) -> Option<State> {
-        let fleet = self.fleet.as_ref()?;
-        Some(State {
-            generation: fleet.state.generation.max(fleet.proposed) + 1,
-            ..State::clone(&fleet.state)
-        })
+        Some(State { generation: self.state.generation.max(self.proposed) + 1, ..State::clone(&self.state) })
     }
 
-    fn store_fence(&mut self, name: &str, holds: bool, election: u64) -> Option<()> {
+    fn store_fence(&self, name: &str, holds: bool, election: u64) -> Option<FleetEffect> {
         let mut state = self.next_state()?;
         let generation = state.generation;
-        let (stored, wanted) = (state.routing_mut(name)?, &self.fleet.as_ref()?.routing.of.get(name)?.wanted);
+        let (stored, wanted) = (state.routing_mut(name)?, &self.routing.of.get(name)?.wanted);
         (stored.fence, stored.next) = holds.then(|| (generation, wanted.clone())).unzip();
         let what =
             if holds { "the change of the routing begins" } else { "requests go on with the former routing" };
         tracing::info!(virtual_cluster = name, generation, "{what}");
-        self.store_step(state, election)
+        Some(FleetEffect::Reroute { state: state.into(), election })
     }
 
-    fn store_step(&mut self, state: State, election: u64) -> Option<()> {
-        self.step_down();
-        let fleet = self.fleet.as_mut()?;
-        fleet.proposed = state.generation;
-        fleet.routing.proposed = (state.generation, self.around.clock.now() + ROUTING_STEP_WAIT);
-        fleet.link.propose(Proposal {
+    /// Proposes a step. This instance has stepped down, and adopts the step as the others do.
+    pub(in super::super) fn store_step(&mut self, local: &Local<'_>, state: State, election: u64) {
+        self.proposed = state.generation;
+        self.routing.proposed = (state.generation, local.now() + ROUTING_STEP_WAIT);
+        self.link.propose(Proposal {
             state,
-            after: fleet.revision.clone(),
+            after: self.revision.clone(),
             election,
-            is_guarded: !fleet.member.failsafe.roster().is_empty(),
+            is_guarded: !self.member.failsafe.roster().is_empty(),
         });
-        Some(())
     }
 }
 

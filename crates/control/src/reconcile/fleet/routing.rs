@@ -2,58 +2,40 @@
 //!
 //! An instance that cannot serve with it refuses clients. `rerouting.rs` has the leader's part.
 
-use super::super::{chain::Chain, membership::Fleet, reconciler::Reconciler, routing_notes::Routed};
+use super::super::{
+    chain::Chain, context::Local, membership::Fleet, routing_notes::Routed, virtual_cluster::VirtualCluster,
+};
 use crate::state::{ChainState, State, routing::Place};
 use pointsman_core::{
+    Now,
     config::{Config, Routing, VirtualClusterConfig},
     fleet::Report,
 };
-use std::{collections::BTreeMap, mem::take, sync::Arc};
+use std::{mem::take, sync::Arc};
 
 /// The chains that a virtual cluster has to have, in their order. The flag says whether the present chain of that name goes on.
 type Arrangement = Vec<(Place, bool)>;
 
-impl Reconciler {
+impl Fleet {
     /// A reloaded file as it has to be checked: without a routing that was checked before, or that is in force.
-    pub(in super::super) fn unchecked_part(&self, file: &Config) -> Config {
+    pub(in super::super) fn unchecked_part(&self, local: &Local<'_>, file: &Config) -> Config {
         let mut config = file.clone();
         for (at, new) in file.virtual_clusters.iter().enumerate() {
-            let Some(fleet) = &self.fleet else { break };
-            let running = self.config.virtual_clusters.iter().find(|of| of.name == new.name);
-            let Some((of, running)) = fleet.routing.of.get(&new.name).zip(running) else { continue };
+            let running = local.config.virtual_clusters.iter().find(|of| of.name == new.name);
+            let Some((of, running)) = self.routing.of.get(&new.name).zip(running) else { continue };
             let wanted = Routing::of(new);
             if wanted == of.wanted || wanted.digest() == of.digest {
-                drop(config.set_routing(at, &Routing::of(running), &self.config.clusters));
+                drop(config.set_routing(at, &Routing::of(running), &local.config.clusters));
             }
         }
         config
     }
 
-    /// Applies a reloaded file except for its routing. Returns a line for each routing that waits, or no longer does.
-    pub(in super::super) fn reload_in_fleet(&mut self, file: &Config) -> Vec<String> {
-        let Some(fleet) = &mut self.fleet else { return Vec::new() };
-        let waited = fleet.routing.of.iter().filter(|(_, of)| of.is_pending());
-        let mut lines: BTreeMap<_, _> =
-            waited.map(|(name, _)| (name.clone(), "the file has the routing in force".to_owned())).collect();
-        let is_new = fleet.routing.file != *file;
-        fleet.routing.set_file(file);
-        if is_new {
-            self.apply_routing();
-            self.publish_config();
-        }
-        if let Some(fleet) = &self.fleet {
-            let pending = fleet.routing.pending(&fleet.member, &fleet.digests);
-            lines.extend(pending.into_iter().map(|of| (of.virtual_cluster, of.message)));
-        }
-        lines.iter().map(|(name, line)| format!("virtual cluster {name}: {line}")).collect()
-    }
-
-    /// Applies the stored routing if it is new. Returns whether it has changed the configuration.
-    pub(super) fn adopt_routing(&mut self) -> bool {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return false };
+    /// Whether the stored routing has to be applied. One that this instance has started with counts as applied from now on.
+    pub(in super::super) fn has_new_routing(&mut self, chains: &[Chain]) -> bool {
         let mut is_new = false;
-        for (name, of) in &mut fleet.routing.of {
-            let Some(stored) = fleet.state.routing(name) else { continue };
+        for (name, of) in &mut self.routing.of {
+            let Some(stored) = self.state.routing(name) else { continue };
             match &of.applied {
                 Some(known) => {
                     is_new |= known.routing != stored.routing
@@ -61,8 +43,7 @@ impl Reconciler {
                         || known.since != stored.since;
                 }
                 None => {
-                    let own =
-                        self.chains.iter().filter(|chain| chain.is_of(name)).map(|chain| chain.id.clone());
+                    let own = chains.iter().filter(|chain| chain.is_of(name)).map(|chain| chain.id.clone());
                     let is_own = stored.since == 0
                         && stored.routing.digest() == of.digest
                         && own.eq(stored.places.iter().map(|place| place.id(name)));
@@ -71,22 +52,23 @@ impl Reconciler {
                 }
             }
         }
-        if is_new {
-            self.apply_routing();
-        }
-        self.update_holds();
         is_new
     }
 
-    /// Makes the configuration in force of the file and the stored routing.
-    fn apply_routing(&mut self) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        let (mut config, mut arrangements) = (fleet.routing.file.clone(), Vec::new());
+    /// Returns the configuration of the file with the stored routing, and arranges the chains for it.
+    pub(in super::super) fn put_in_force(
+        &mut self,
+        before: &Config,
+        virtual_clusters: &mut [VirtualCluster],
+        chains: &mut Vec<Chain>,
+        now: Now,
+    ) -> Config {
+        let (mut config, mut arrangements) = (self.routing.file.clone(), Vec::new());
         for at in 0..config.virtual_clusters.len() {
             let name = config.virtual_clusters[at].name.clone();
-            let running = self.virtual_clusters.iter_mut().find(|of| of.config.name == name);
-            let Some((of, running)) = fleet.routing.of.get_mut(&name).zip(running) else { continue };
-            let stored = fleet.state.routing(&name);
+            let running = virtual_clusters.iter_mut().find(|of| of.config.name == name);
+            let Some((of, running)) = self.routing.of.get_mut(&name).zip(running) else { continue };
+            let stored = self.state.routing(&name);
             let routing = match stored {
                 Some(stored) => stored.routing.clone(),
                 // The leader is of an older release.
@@ -95,7 +77,7 @@ impl Reconciler {
             };
             let knows_chains =
                 of.lacks.is_none() && (of.applied.is_some() || routing.shape() == of.report.shape);
-            (of.missing, of.lacks) = match config.set_routing(at, &routing, &self.config.clusters) {
+            (of.missing, of.lacks) = match config.set_routing(at, &routing, &before.clusters) {
                 Ok(missing) => (missing, None),
                 Err(what) => (Vec::new(), Some(what)),
             };
@@ -112,62 +94,62 @@ impl Reconciler {
                 (running.topics_moved, of.applied) = (stored.moved, Some(stored.clone()));
             }
         }
-        self.config = config.with_unrouted(fleet.state.unrouted());
+        let config = config.with_unrouted(self.state.unrouted());
         for (at, arrangement) in arrangements {
-            self.arrange_chains(&self.config.virtual_clusters[at].clone(), arrangement);
+            self.arrange_chains(&config.virtual_clusters[at], arrangement, virtual_clusters, chains, now);
         }
-        self.apply_config();
+        config
     }
 
     /// Puts the chains of a virtual cluster at their stored places. Those that do not go on are made anew from the state.
-    fn arrange_chains(&mut self, config: &VirtualClusterConfig, arrangement: Arrangement) {
-        let Some(fleet) = self.fleet.as_deref_mut() else { return };
-        let (name, now) = (&config.name, self.around.clock.now());
-        let mut own = self.chains.iter().filter(|chain| chain.is_of(name));
+    fn arrange_chains(
+        &mut self,
+        config: &VirtualClusterConfig,
+        arrangement: Arrangement,
+        virtual_clusters: &mut [VirtualCluster],
+        chains: &mut Vec<Chain>,
+        now: Now,
+    ) {
+        let name = &config.name;
+        let mut own = chains.iter().filter(|chain| chain.is_of(name));
         if arrangement
             .iter()
             .all(|(place, goes_on)| *goes_on && own.next().is_some_and(|chain| chain.id == place.id(name)))
         {
             return;
         }
-        let all = take(&mut self.chains).into_iter().zip(take(&mut fleet.chains));
+        let all = take(chains).into_iter().zip(take(&mut self.chains));
         let (mut former, others): (Vec<_>, Vec<_>) = all.partition(|(chain, _)| chain.is_of(name));
-        (self.chains, fleet.chains) = others.into_iter().unzip();
+        (*chains, self.chains) = others.into_iter().unzip();
         let (configured, has_new_home) =
             (config.chains(), arrangement.first().is_some_and(|(_, goes_on)| !goes_on));
         for (place, goes_on) in arrangement {
             let id = place.id(name);
             if let Some(at) = former.iter().position(|(chain, _)| goes_on && chain.id == id) {
                 let (chain, notes) = former.swap_remove(at);
-                self.chains.push(chain);
-                fleet.chains.push(notes);
+                chains.push(chain);
+                self.chains.push(notes);
                 continue;
             }
             let found =
                 configured.iter().find(|chain| place.name.as_ref().is_none_or(|name| *name == chain.name));
             let clusters = found.map(|chain| chain.clusters.clone()).unwrap_or_default();
-            let mut chain = Chain::new(config, clusters, fleet.state.chains.get(&id), id, now);
-            fleet.add_chain(&mut chain, now);
-            self.chains.push(chain);
+            let mut chain = Chain::new(config, clusters, self.state.chains.get(&id), id, now);
+            self.add_chain(&mut chain, now);
+            chains.push(chain);
         }
-        for of in self.virtual_clusters.iter_mut().filter(|of| of.config.name == *name) {
-            of.watch_order(&self.chains, now);
+        for of in virtual_clusters.iter_mut().filter(|of| of.config.name == *name) {
+            of.watch_order(chains, now);
             if has_new_home {
                 of.mesh = Arc::default();
             }
         }
     }
 
-    /// Begins a round: whether this instance refuses or holds its clients depends on the reports of the others too.
-    pub(super) fn check_routing(&mut self) {
-        if self.fleet.as_ref().is_some_and(|fleet| fleet.routing_conflict() != fleet.routing.conflict) {
-            self.step_down();
-        }
-        let Some(fleet) = self.fleet.as_deref_mut().filter(|fleet| fleet.routing.conflict.is_none()) else {
-            return;
-        };
-        let is_overdue = self.around.clock.now() >= fleet.routing.start_until;
-        for (name, of) in fleet.routing.of.iter_mut().filter(|(_, of)| of.report.is_starting) {
+    /// Ends the wait of a starting instance for the routing of its file, unless all others wait for that too.
+    pub(in super::super) fn check_starting(&mut self, now: Now) {
+        let is_overdue = now >= self.routing.start_until;
+        for (name, of) in self.routing.of.iter_mut().filter(|(_, of)| of.report.is_starting) {
             // After a stop of all, nobody expects a single record by the former routing.
             let waits_too = |report: &Report| {
                 report.version.is_empty()
@@ -175,25 +157,26 @@ impl Reconciler {
                         .routing_of(name)
                         .is_some_and(|other| other.is_starting && other.wanted == of.report.wanted)
             };
-            of.report.is_starting = of.is_pending() && !is_overdue && fleet.member.others().all(waits_too);
-        }
-        if self.update_holds() {
-            self.publish_next();
+            of.report.is_starting = of.is_pending() && !is_overdue && self.member.others().all(waits_too);
         }
     }
 
     /// Returns whether a virtual cluster begins or ends to hold its requests, or some of its topics.
-    fn update_holds(&mut self) -> bool {
-        let (Some(fleet), mut has_changed) = (&self.fleet, false) else { return false };
-        for of in &mut self.virtual_clusters {
-            let fenced = fleet.state.routing(&of.config.name).filter(|stored| stored.fence.is_some());
+    pub(in super::super) fn update_holds(
+        &self,
+        virtual_clusters: &mut [VirtualCluster],
+        chains: &[Chain],
+    ) -> bool {
+        let mut has_changed = false;
+        for of in virtual_clusters {
+            let fenced = self.state.routing(&of.config.name).filter(|stored| stored.fence.is_some());
             // Nobody can end the fence without etcd, but its end may be stored already.
             let undecided = fenced
                 .and_then(|stored| stored.next.as_ref())
-                .filter(|next| fleet.is_cut_off() || of.undecided.as_ref() == Some(*next));
+                .filter(|next| self.is_cut_off() || of.undecided.as_ref() == Some(*next));
             if undecided != of.undecided.as_ref() {
                 (of.undecided, has_changed) = (undecided.cloned(), true);
-                of.set_routes(&self.chains);
+                of.set_routes(chains);
                 if of.common_routes.is_some() {
                     tracing::warn!(
                         virtual_cluster = &*of.config.name,
@@ -205,7 +188,7 @@ impl Reconciler {
             if is_fenced && !of.awaits_routing {
                 tracing::info!(virtual_cluster = &*of.config.name, "requests wait for the new routing");
             }
-            let is_starting = fleet
+            let is_starting = self
                 .routing
                 .of
                 .get(&of.config.name)
@@ -214,6 +197,33 @@ impl Reconciler {
                 std::mem::replace(&mut of.awaits_routing, is_fenced || is_starting) != of.awaits_routing;
         }
         has_changed
+    }
+
+    /// Why this instance would route differently from its fleet.
+    pub(in super::super) fn routing_conflict(&self) -> Option<String> {
+        self.routing.of.iter().find_map(|(name, of)| {
+            let used = of.missing.iter().find(|cluster| is_in_use(&self.state, name, cluster));
+            if let Some(what) = of.lacks.clone().or_else(|| used.map(|cluster| format!("the cluster {cluster}"))) {
+                return Some(format!("virtual cluster {name}: the routing of the fleet needs {what}"));
+            }
+            if !of.report.is_starting || self.state.routing(name).is_some() {
+                return None;
+            }
+            let mut others = self.member.view().instances.iter().filter(|(instance, _)| *instance != self.member.name());
+            let (instance, _) = others.find(|(_, report)| self.routes_unlike(name, of, report))?;
+            Some(format!("virtual cluster {name}: instance {instance} has other routes or zones, and the leader has not stored them"))
+        })
+    }
+
+    fn routes_unlike(&self, name: &str, own: &Routed, report: &Report) -> bool {
+        if let Some(other) = report.routing_of(name) {
+            return !other.is_starting && other.shape != own.report.shape;
+        }
+        let is_zoned =
+            self.routing.file.virtual_clusters.iter().any(|of| *of.name == *name && of.has_zone_chains());
+        let mut parts =
+            self.digests.differences(&report.digests).into_iter().filter(|of| *of.virtual_cluster == *name);
+        parts.any(|of| &*of.part == "routes" || is_zoned && &*of.part == "zones")
     }
 }
 
@@ -239,35 +249,6 @@ impl Routed {
         } else {
             tracing::info!(virtual_cluster, "the chains, routes and zones of the file are in force");
         }
-    }
-}
-
-impl Fleet {
-    /// Why this instance would route differently from its fleet.
-    pub(super) fn routing_conflict(&self) -> Option<String> {
-        self.routing.of.iter().find_map(|(name, of)| {
-            let used = of.missing.iter().find(|cluster| is_in_use(&self.state, name, cluster));
-            if let Some(what) = of.lacks.clone().or_else(|| used.map(|cluster| format!("the cluster {cluster}"))) {
-                return Some(format!("virtual cluster {name}: the routing of the fleet needs {what}"));
-            }
-            if !of.report.is_starting || self.state.routing(name).is_some() {
-                return None;
-            }
-            let mut others = self.member.view().instances.iter().filter(|(instance, _)| *instance != self.member.name());
-            let (instance, _) = others.find(|(_, report)| self.routes_unlike(name, of, report))?;
-            Some(format!("virtual cluster {name}: instance {instance} has other routes or zones, and the leader has not stored them"))
-        })
-    }
-
-    fn routes_unlike(&self, name: &str, own: &Routed, report: &Report) -> bool {
-        if let Some(other) = report.routing_of(name) {
-            return !other.is_starting && other.shape != own.report.shape;
-        }
-        let is_zoned =
-            self.routing.file.virtual_clusters.iter().any(|of| *of.name == *name && of.has_zone_chains());
-        let mut parts =
-            self.digests.differences(&report.digests).into_iter().filter(|of| *of.virtual_cluster == *name);
-        parts.any(|of| &*of.part == "routes" || is_zoned && &*of.part == "zones")
     }
 }
 

@@ -3,24 +3,16 @@
 //! A running instance answers from its own files, and only the sums pass through etcd. Its lists of clients travel the same way.
 
 use super::super::{
-    reconciler::Reconciler,
+    context::Local,
+    membership::Fleet,
     relay::{Parts, Question},
 };
 use crate::{
-    access::audit::Audit,
     clock::Clock,
-    console::{clients, rows},
-    handle::{UsageAnswers, lists::List},
-    metrics::AllMetrics,
-    packed::pack,
+    handle::UsageAnswers,
     state::changes::{Change, Changes, Section},
-    traffic::{archive::Archive, query},
 };
-use pointsman_core::{
-    fleet::facts::Fact,
-    limits::{FLEET_BATCH, FLEET_USAGE},
-    traffic::sharing::Update,
-};
+use pointsman_core::{fleet::facts::Fact, limits::FLEET_BATCH, traffic::sharing::Update};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
@@ -29,39 +21,37 @@ const SAMPLES: Duration = Duration::from_millis(200);
 /// Characters in one part of an answer.
 const PART: usize = FLEET_BATCH / 4;
 
-impl Reconciler {
+impl Fleet {
     /// Takes a fact of another instance in. `is_fresh`: it has not waited for this instance to start or to reach etcd.
-    pub(super) fn on_traffic_fact(&mut self, chain: &Arc<str>, fact: Fact, is_fresh: bool) {
-        let Some(fleet) = &mut self.fleet else { return };
+    pub(in super::super) fn on_traffic_fact(&mut self, chain: &Arc<str>, fact: Fact, is_fresh: bool) {
         match fact {
             Fact::Traffic(update) if is_fresh || !update.is_sample() => {
-                fleet.traffic.received.push((chain.clone(), *update));
+                self.traffic.received.push((chain.clone(), *update));
             }
-            Fact::UsageAsked(id, parameters, now_ms) => fleet.traffic.asked.push((id, parameters, now_ms)),
+            Fact::UsageAsked(id, parameters, now_ms) => self.traffic.asked.push((id, parameters, now_ms)),
             Fact::UsageAnswered(id, instance, place, text) => {
-                fleet.relay.add_part(&id, &instance, place, text);
+                self.relay.add_part(&id, &instance, place, text);
             }
             _ => {}
         }
     }
 
-    pub(super) fn exchange_traffic(&mut self) {
-        self.answer_usage();
-        let Some(fleet) = &mut self.fleet else { return };
-        let (notes, now) = (&mut fleet.traffic, self.around.clock.now());
+    pub(super) fn exchange_traffic(&mut self, local: &Local<'_>) {
+        self.answer_usage(local);
+        let (notes, now) = (&mut self.traffic, local.now());
         let is_due = now >= notes.samples_at;
         if is_due {
             notes.samples_at = now + SAMPLES;
-        } else if notes.received.is_empty() && !fleet.is_leaving {
+        } else if notes.received.is_empty() && !self.is_leaving {
             return;
         }
-        let has_peers = fleet.member.lease().is_current() && fleet.member.others().next().is_some();
+        let has_peers = self.member.lease().is_current() && self.member.others().next().is_some();
         let all = std::mem::take(&mut notes.has_newcomer);
-        for (name, metrics) in &self.around.metrics {
-            let Some(journal) = fleet.journals.get(name) else { continue };
+        for (name, metrics) in &local.around.metrics {
+            let Some(journal) = self.journals.get(name) else { continue };
             let (traffic, shared) = (&metrics.traffic, notes.rules.entry(name.clone()).or_default());
             let samples = is_due.then(|| traffic.samples(now)).filter(|_| has_peers).unwrap_or_default();
-            let store = self.around.changes.as_deref().map(|changes| (changes, format!("traffic/{name}")));
+            let store = local.around.changes.as_deref().map(|changes| (changes, format!("traffic/{name}")));
             let keep = |update: &Update| {
                 store.iter().for_each(|(changes, section)| keep_command(changes, section, update));
             };
@@ -87,29 +77,28 @@ impl Reconciler {
     /// Asks the other instances for their usage.
     pub(in super::super) fn ask_usage(
         &mut self,
+        local: &Local<'_>,
         parameters: Box<str>,
         now_ms: u64,
         reply: oneshot::Sender<UsageAnswers>,
     ) {
-        let Some(fleet) = &mut self.fleet else { return drop(reply.send(UsageAnswers::new())) };
-        let others = fleet.member.view().instances.keys().filter(|name| *name != fleet.member.name());
+        let others = self.member.view().instances.keys().filter(|name| *name != self.member.name());
         let question = Question::Usage(others.map(|name| (name.clone(), Parts::default())).collect(), reply);
-        let has_route = !fleet.is_cut_off() || fleet.member.lease().is_current();
-        let journal = fleet.journals.values().next().filter(|_| has_route && parameters.len() <= PART);
-        let id = fleet.relay.ask(question, journal.is_some(), self.around.clock.now());
+        let has_route = !self.is_cut_off() || self.member.lease().is_current();
+        let journal = self.journals.values().next().filter(|_| has_route && parameters.len() <= PART);
+        let id = self.relay.ask(question, journal.is_some(), local.now());
         if let Some((journal, id)) = journal.zip(id) {
             journal.note(Fact::UsageAsked(id, parameters, now_ms));
         }
     }
 
-    fn answer_usage(&mut self) {
-        let Some(fleet) = &mut self.fleet else { return };
-        for (id, parameters, now_ms) in fleet.traffic.asked.drain(..) {
-            let Some(journal) = fleet.journals.values().next().cloned() else { return };
-            let (metrics, name) = (self.around.metrics.clone(), fleet.member.name().clone());
-            let archive = fleet.migrations.handle.archive.clone();
-            let audit = self.around.audit.clone();
-            self.around.tasks.tracker.spawn_blocking(move || {
+    fn answer_usage(&mut self, local: &Local<'_>) {
+        for (id, parameters, now_ms) in self.traffic.asked.drain(..) {
+            let Some(journal) = self.journals.values().next().cloned() else { return };
+            let (metrics, name) = (local.around.metrics.clone(), self.member.name().clone());
+            let archive = self.migrations.handle.archive.clone();
+            let (audit, answer) = (local.around.audit.clone(), local.around.answer);
+            local.around.tasks.tracker.spawn_blocking(move || {
                 let text: Vec<char> =
                     answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()).chars().collect();
                 for (index, part) in text.chunks(PART).enumerate() {
@@ -139,23 +128,4 @@ fn new_commands(known: &Section, stored: &Section) -> impl Iterator<Item = Updat
         let (update, at_ms): (Update, u64) = serde_json::from_str(change.value.as_ref()?).ok()?;
         Some(update.after(Duration::from_millis(Clock::unix_ms().saturating_sub(at_ms))))
     })
-}
-
-/// Answers a usage query, or the word of a list. It blocks.
-fn answer(
-    question: &str,
-    now_ms: u64,
-    metrics: &AllMetrics,
-    audit: &Audit,
-    archive: Option<&Archive>,
-) -> String {
-    let packed = match List::ALL.into_iter().find(|list| list.word() == question) {
-        None => return query::answer(question, now_ms, metrics),
-        Some(List::Clients) => pack(&clients::connected(metrics)),
-        Some(List::Connections) => pack(&rows::closed(metrics)),
-        Some(List::Advice) => pack(&rows::findings(metrics)),
-        Some(List::Audit) => pack(&audit.recent.all()),
-        Some(List::Sources) => pack(&archive.map(Archive::sources)),
-    };
-    packed.ok().filter(|text| text.len() <= FLEET_USAGE).unwrap_or_else(|| "too long".into())
 }

@@ -5,8 +5,9 @@
 //! The last change of routes counts as a switch, with the time 0.
 
 use super::super::{
+    context::Local,
     events::{Event, Events},
-    reconciler::Reconciler,
+    membership::{Fleet, FleetEffect},
 };
 use crate::{
     kafka::CallError,
@@ -47,21 +48,21 @@ struct Witness {
     is_written: bool,
 }
 
-impl Reconciler {
+impl Fleet {
     /// Starts the tasks of a chain anew after a switch, and when etcd goes or comes.
-    pub(super) fn update_witnesses(&mut self, at: usize) {
-        let Some(fleet) = self.fleet.as_mut().filter(|f| f.config.on_state_loss == OnStateLoss::Serve) else {
+    pub(super) fn update_witnesses(&mut self, local: &Local<'_>, at: usize) {
+        if self.config.on_state_loss != OnStateLoss::Serve {
             return;
-        };
-        let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
+        }
+        let (chain, notes) = (&local.chains[at], &mut self.chains[at]);
         if chain.slot_machines().next().is_some() {
             // Brokers that form no cluster share no topic.
             return;
         }
-        let Some((newest, _)) = switches(&fleet.state, &chain.id).next() else { return };
-        let is_alone = fleet.member.lease() == Lease::ServingWithout;
+        let Some((newest, _)) = switches(&self.state, &chain.id).next() else { return };
+        let is_alone = self.member.lease() == Lease::ServingWithout;
         notes.may_resume &= is_alone;
-        let rerouted = fleet.state.routing(chain.id.virtual_cluster()).map_or(0, |stored| stored.since);
+        let rerouted = self.state.routing(chain.id.virtual_cluster()).map_or(0, |stored| stored.since);
         let (purpose, writes) = ((newest.max(rerouted), is_alone), chain.clusters.len() > 1 || rerouted > 0);
         if notes.witnesses.as_ref().is_some_and(|(known, _)| *known == purpose) {
             return;
@@ -76,44 +77,46 @@ impl Reconciler {
                 chain: chain.id.clone(),
                 cluster: cluster.clone(),
                 topic: format!("{}-switches", topic(&chain.id)).into(),
-                switches: switches(&fleet.state, &chain.id).collect(),
-                dialer: self.around.dialer.of(cluster),
-                snapshots: self.snapshots.subscribe(),
+                switches: switches(&self.state, &chain.id).collect(),
+                dialer: local.around.dialer.of(cluster),
+                snapshots: local.decisions.snapshots.subscribe(),
                 partition: None,
                 rerouted,
                 is_written: !writes,
             };
             let run =
-                stop.clone().run_until_cancelled_owned(Box::pin(witness.run(is_alone, self.events.clone())));
-            self.around.tasks.spawn(async move { run.await.unwrap_or_default() });
+                stop.clone().run_until_cancelled_owned(Box::pin(witness.run(is_alone, local.events.clone())));
+            local.around.tasks.spawn(async move { run.await.unwrap_or_default() });
         }
         notes.witnesses = Some((purpose, stop.drop_guard()));
     }
 
+    #[must_use]
     pub(in super::super) fn on_witnessed(
         &mut self,
+        local: &Local<'_>,
         at: usize,
         cluster: &Arc<str>,
         known: u64,
         has_later: bool,
-    ) {
-        let Some(fleet) = &mut self.fleet else { return };
-        let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
+    ) -> Option<FleetEffect> {
+        let (chain, notes) = (&local.chains[at], &mut self.chains[at]);
         let is_current = notes.witnesses.as_ref().is_some_and(|(purpose, _)| *purpose == (known, true));
-        if !is_current || fleet.member.lease() != Lease::ServingWithout {
-            return;
+        if !is_current || self.member.lease() != Lease::ServingWithout {
+            return None;
         }
         if has_later {
             tracing::error!(
                 virtual_cluster = chain.id.name(),
                 "the fleet has switched or changed its routes without this instance"
             );
-            fleet.member.on_missed_switch();
+            self.member.on_missed_switch();
         } else if chain.machine.switching() && chain.machine.last() == Some(cluster) && !notes.may_resume {
             notes.may_resume = true;
             tracing::warn!(virtual_cluster = chain.id.name(), "the switch is suspended until etcd answers");
-            self.adopt_decisions();
+            return Some(FleetEffect::Adopt);
         }
+        None
     }
 }
 

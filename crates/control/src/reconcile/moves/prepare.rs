@@ -1,7 +1,7 @@
 //! Open transactions at a switch. A planned one waits for them, and meanwhile no new transaction begins. With replication
 //! it then replays those that are left.
 
-use super::super::{chain::Chain, reconciler::Reconciler};
+use super::super::{chain::Chain, context::Context, effects::Effects};
 use crate::{
     clock::Clock,
     replication::{Producers, Replayed},
@@ -16,20 +16,32 @@ use pointsman_core::{
 
 impl Chain {
     /// The table of transactional producers, which the home chain keeps for all chains, and this chain's number in it.
-    pub(in super::super) fn holders<'a>(&'a self, all: &'a [Self]) -> (&'a Holders, usize) {
-        let own = || all.iter().filter(|chain| chain.is_of(self.id.virtual_cluster()));
-        let number = own().position(|chain| chain.id == self.id).unwrap_or(0);
-        (&own().next().unwrap_or(self).handover.commits.holders, number)
+    pub(in super::super) fn holders<'a>(
+        &'a self,
+        all: impl IntoIterator<Item = &'a Self> + Clone,
+    ) -> (&'a Holders, usize) {
+        let is_own = |chain: &&Self| chain.is_of(self.id.virtual_cluster());
+        let number =
+            all.clone().into_iter().filter(is_own).position(|chain| chain.id == self.id).unwrap_or(0);
+        (&all.into_iter().find(is_own).unwrap_or(self).handover.commits.holders, number)
     }
 
     /// Number of open transactions of connected clients. `all`: the chains of this instance.
-    pub(crate) fn open_transactions(&self, all: &[Self], now: Now) -> usize {
+    pub(crate) fn open_transactions<'a>(
+        &'a self,
+        all: impl IntoIterator<Item = &'a Self> + Clone,
+        now: Now,
+    ) -> usize {
         let (holders, number) = self.holders(all);
         holders.open(number, now)
     }
 
     /// What a switch has left open, before it enters the history. Transactions go on if the same cluster serves again.
-    pub(in super::super) fn interrupted(&self, all: &[Self], now: Now) -> Option<Interrupted> {
+    pub(in super::super) fn interrupted<'a>(
+        &'a self,
+        all: impl IntoIterator<Item = &'a Self> + Clone,
+        now: Now,
+    ) -> Option<Interrupted> {
         let active = self.machine.active().filter(|_| self.wants_copies())?;
         let left =
             self.switches.iter().find_map(|switch| switch.to.as_deref()).filter(|left| **left != **active)?;
@@ -63,75 +75,75 @@ impl Chain {
             waited.aborted = waited.aborted.saturating_sub(replay.transactions.len());
         }
     }
-}
 
-impl Reconciler {
     /// `None`: an instance of an older release would refuse their requests after a replay. So would a chain that needs a
     /// standby in sync and has no journal, because the old cluster is not before they end.
-    pub(super) fn resumable_producers(&self, at: usize) -> Option<Producers> {
-        let (chain, synchronous) = (&self.chains[at], &self.chains[at].copy.synchronous);
+    pub(super) fn resumable_producers(&self, cx: &Context<'_>) -> Option<Producers> {
+        let synchronous = &self.copy.synchronous;
         let needs_standby =
-            chain.synchronous_scope().is_some() && synchronous.refuses && !chain.has_synchronous_journal();
-        let all_resume = self.others().all(|(_, report)| report.resumes_transactions);
-        self.producers(at, chain.machine.term()).filter(|_| !needs_standby && all_resume)
+            self.synchronous_scope().is_some() && synchronous.refuses && !self.has_synchronous_journal();
+        let all_resume = cx.others().all(|(_, report)| report.resumes_transactions);
+        self.producers(cx, self.machine.term()).filter(|_| !needs_standby && all_resume)
     }
 
-    pub(in super::super) fn producers(&self, at: usize, term: u32) -> Option<Producers> {
-        let (chain, name) = (&self.chains[at], self.chains[at].id.virtual_cluster());
-        let commits = self.chains.iter().find(|home| home.is_of(name))?.handover.commits.clone();
-        let ids = ProducerIds::new(name, term).on_chain(chain.holders(&self.chains).1);
+    pub(in super::super) fn producers(&self, cx: &Context<'_>, term: u32) -> Option<Producers> {
+        let name = self.id.virtual_cluster();
+        let commits = cx.chains(self).find(|home| home.is_of(name))?.handover.commits.clone();
+        let ids = ProducerIds::new(name, term).on_chain(self.holders(cx.chains(self)).1);
         Some(Producers { commits, term, ids })
     }
 
     /// The fence of a switch has passed with a replay, which is undone unless its target becomes active next.
-    pub(in super::super) fn on_replayed(&mut self, at: usize, generation: u64, replayed: Replayed) {
-        let Chain { machine, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+    pub(in super::super) fn on_replayed(
+        &mut self,
+        cx: &Context<'_>,
+        generation: u64,
+        replayed: Replayed,
+    ) -> Effects {
+        let Self { machine, one_log: Some(logs), .. } = self else { return Effects::NONE };
         if machine.since() == generation && machine.planned().is_some() {
             logs.copiers.replayed = Some(replayed);
-            self.on_fenced(at, generation);
+            return self.on_fenced(cx, generation);
         }
+        Effects::NONE
     }
 
     /// Notes how long a planned switch has waited for transactions, when it begins.
-    pub(in super::super) fn stop_waiting(&mut self, at: usize, now: Now) {
-        let Some(since) = self.chains[at].waits_since.take() else { return };
-        let (took, open) = (now.saturating_sub(since), self.chains[at].open_transactions(&self.chains, now));
-        if open > 0 && self.chains[at].wants_copies() {
+    pub(in super::super) fn stop_waiting(&mut self, cx: &Context<'_>, now: Now) {
+        let Some(since) = self.waits_since.take() else { return };
+        let (took, open) = (now.saturating_sub(since), self.open_transactions(cx.chains(self), now));
+        if open > 0 && self.wants_copies() {
             tracing::info!(
-                virtual_cluster = self.chains[at].id.name(),
+                virtual_cluster = self.id.name(),
                 "{open} transactions are still open after {took:?}"
             );
         } else if open > 0 {
             tracing::warn!(
-                virtual_cluster = self.chains[at].id.name(),
+                virtual_cluster = self.id.name(),
                 "the switch aborts {open} transactions that are still open after {took:?}"
             );
         }
         let took_ms = (took.as_secs_f64() * 1e3).round();
-        self.chains[at].waited =
-            Some(WaitStatus { took_ms, aborted: open }).filter(|w| w.took_ms > 0.0 || open > 0);
+        self.waited = Some(WaitStatus { took_ms, aborted: open }).filter(|w| w.took_ms > 0.0 || open > 0);
     }
 
     /// Holds new transactions back during a planned switch, and steps the machine when no transaction is open any more.
-    pub(in super::super) fn check_transactions(&mut self, at: usize) {
-        let now = self.around.clock.now();
-        let chain = &self.chains[at];
-        let waits = chain.machine.holds_transactions();
-        let (holders, number) = chain.holders(&self.chains);
-        holders.hold(number, waits || chain.machine.switching());
-        if !waits || chain.machine.settling().is_some() {
-            return;
+    pub(in super::super) fn check_transactions(&mut self, cx: &Context<'_>) -> Effects {
+        let now = cx.now();
+        let waits = self.machine.holds_transactions();
+        let (holders, number) = self.holders(cx.chains(self));
+        holders.hold(number, waits || self.machine.switching());
+        if !waits || self.machine.settling().is_some() {
+            return Effects::NONE;
         }
         let open = holders.open(number, now);
-        if chain.waits_since.is_none() && open > 0 {
-            tracing::info!(
-                virtual_cluster = chain.id.name(),
-                "the switch waits for {open} open transactions"
-            );
+        if self.waits_since.is_none() && open > 0 {
+            tracing::info!(virtual_cluster = self.id.name(), "the switch waits for {open} open transactions");
         }
-        self.chains[at].waits_since.get_or_insert(now);
-        if open == 0 && self.reports_on(at).all(|report| report.transactions_ended) {
-            self.step(at, Input::TransactionsEnded);
+        self.waits_since.get_or_insert(now);
+        if open == 0 && self.reports_on(cx).all(|report| report.transactions_ended) {
+            return self.step(cx, Input::TransactionsEnded);
         }
+        Effects::NONE
     }
 }

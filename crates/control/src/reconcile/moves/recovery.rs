@@ -1,6 +1,6 @@
 //! Between the fence of a failover and its logs, a standby with a journal replays that.
 
-use super::super::{chain::Chain, events::Event, reconciler::Reconciler};
+use super::super::{chain::Chain, context::Context, effects::Effects, events::Event};
 use crate::replication::{Copier, Recovered, Recovery, Side};
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
@@ -41,14 +41,11 @@ impl Chain {
         switch.interrupted = Interrupted::new(&logs.name(replay.from), all);
         Interrupted::trim(self.switches.iter_mut());
     }
-}
 
-impl Reconciler {
     /// Ends a recovery whose failover is no longer this instance's.
-    pub(in super::super) fn check_recovery(&mut self, at: usize) {
-        let (is_needed, since) =
-            (!self.follows() && self.chains[at].needs_recovery(), self.chains[at].machine.since());
-        if let Some(logs) = &mut self.chains[at].one_log {
+    pub(in super::super) fn check_recovery(&mut self, cx: &Context<'_>) {
+        let (is_needed, since) = (!cx.follows() && self.needs_recovery(), self.machine.since());
+        if let Some(logs) = &mut self.one_log {
             logs.copiers
                 .recovery
                 .take_if(|(own, recovery)| !is_needed || *own != since || !recovery.has_permit());
@@ -56,42 +53,41 @@ impl Reconciler {
     }
 
     /// Whether the logs have to wait. It begins the recovery if it can.
-    pub(in super::super) fn awaits_recovery(&mut self, at: usize) -> bool {
-        self.check_recovery(at);
-        let chain = &self.chains[at];
+    pub(in super::super) fn awaits_recovery(&mut self, cx: &Context<'_>) -> bool {
+        self.check_recovery(cx);
         let Some((logs, active)) =
-            chain.one_log.as_ref().zip(chain.machine.active()).filter(|_| chain.needs_recovery())
+            self.one_log.as_ref().zip(self.machine.active()).filter(|_| self.needs_recovery())
         else {
             return false;
         };
         if logs.copiers.recovery.is_some() {
             return true;
         }
-        let is_required = chain.requires_recovery();
+        let is_required = self.requires_recovery();
         // A failover without transactions loses no time.
         let is_used = logs.copiers.to(active).is_none_or(Copier::has_transactions)
-            || (is_required && chain.open_transactions(&self.chains, self.around.clock.now()) > 0);
-        is_used && (self.start_recovery(at).is_some() || is_required)
+            || (is_required && self.open_transactions(cx.chains(self), cx.now()) > 0);
+        is_used && (self.start_recovery(cx).is_some() || is_required)
     }
 
-    fn start_recovery(&mut self, at: usize) -> Option<()> {
-        let (chain, now) = (&self.chains[at], self.around.clock.now());
-        let logs = chain.one_log.as_ref().filter(|logs| logs.copiers.recovery.is_none())?;
-        let (active, since) = (chain.machine.active()?, chain.machine.since());
-        let target = self.sides(at).find(|side| side.cluster.name == *active)?;
+    fn start_recovery(&mut self, cx: &Context<'_>) -> Option<()> {
+        let now = cx.now();
+        let logs = self.one_log.as_ref().filter(|logs| logs.copiers.recovery.is_none())?;
+        let (active, since) = (self.machine.active()?, self.machine.since());
+        let target = self.sides(cx).find(|side| side.cluster.name == *active)?;
         // Only its id is used, and the chain may no longer have it.
         let source = Side { id: logs.copiers.views.as_ref()?.borrow().clusters.home, ..target.clone() };
         let (around, producers) =
-            (self.around_copier(at)?, self.producers(at, chain.machine.term().saturating_sub(1))?);
+            (self.around_copier(cx)?, self.producers(cx, self.machine.term().saturating_sub(1))?);
         let stopped = logs.copiers.to(active).map(Copier::stop);
         let stopped = async move {
             if let Some(stopped) = stopped {
                 stopped.await;
             }
         };
-        let (id, events) = (chain.id.clone(), self.events.clone());
+        let (id, events) = (self.id.clone(), cx.events.clone());
         let report = move |outcome| events.send(Event::Recovered(id, since, Box::new(outcome)));
-        let logs = self.chains[at].one_log.as_mut()?;
+        let logs = self.one_log.as_mut()?;
         logs.copiers.recovery =
             Some((since, Recovery::start(([source, target], around), producers, stopped, report)));
         logs.moving.get_or_insert_with(|| Move::new(Kind::Failover, Step::Fence, since, now));
@@ -100,15 +96,15 @@ impl Reconciler {
 
     pub(in super::super) fn on_recovered(
         &mut self,
-        at: usize,
+        cx: &Context<'_>,
         since: u64,
         outcome: Result<Recovered, String>,
-    ) {
-        self.check_recovery(at);
-        let is_required = self.chains[at].requires_recovery();
-        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+    ) -> Effects {
+        self.check_recovery(cx);
+        let is_required = self.requires_recovery();
+        let Self { id, one_log: Some(logs), .. } = self else { return Effects::NONE };
         if logs.copiers.recovery.take_if(|(own, _)| *own == since).is_none() {
-            return;
+            return Effects::NONE;
         }
         let recovered = match outcome {
             Ok(recovered) => recovered,
@@ -118,7 +114,7 @@ impl Reconciler {
                     "the failover goes on without a journal, and can show a part of a transaction: {why}"
                 );
                 logs.copiers.unrecovered = Some(since);
-                return self.switch_logs(at);
+                return self.switch_logs(cx);
             }
             Err(why) => {
                 let why = format!("the journal cannot be replayed: {why}");
@@ -126,8 +122,8 @@ impl Reconciler {
                     virtual_cluster = id.name(),
                     "clients wait, because {why}; to go on without its records, turn copy.journal off"
                 );
-                (logs.fault, logs.switch_at) = (Some(why.clone()), self.around.clock.now() + RETRY);
-                return self.revert_switch(at, why);
+                (logs.fault, logs.switch_at) = (Some(why.clone()), cx.now() + RETRY);
+                return self.revert_switch(cx, why);
             }
         };
         for (name, why) in &recovered.aborted {
@@ -143,7 +139,7 @@ impl Reconciler {
         if recovered.aborted.is_empty() {
             topics.note_handover(recovered.replay.term);
         }
-        self.chains[at].record_recovery(&recovered);
-        self.switch_logs(at);
+        self.record_recovery(&recovered);
+        self.switch_logs(cx)
     }
 }

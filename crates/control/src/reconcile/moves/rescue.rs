@@ -1,9 +1,7 @@
 //! When a chain leaves a cluster that fails in part, and when it may return (`docs/decisions/0055-partial-outages.md`).
 
-use crate::{
-    clock::Clock,
-    reconcile::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler},
-};
+use super::super::{chain::Chain, cluster::ClusterMonitor, context::Context, effects::Effects};
+use crate::clock::Clock;
 use pointsman_core::{
     Now,
     cluster::{
@@ -56,82 +54,73 @@ impl Chain {
         let is_recent = departures.next().is_some_and(|left| since(Clock::unix_ms(), left.at_ms) < hold);
         self.rules.unavailable_after.is_some() && (is_recent || now <= healthy_since + hold)
     }
-}
 
-impl Reconciler {
     /// In each round: votes, and on the leader begins a rescue that is due.
-    pub(super) fn check_outage(&mut self, at: usize) {
-        let now = self.around.clock.now();
-        if now < self.chains[at].outage.due {
-            return;
+    pub(super) fn check_outage(&mut self, cx: &Context<'_>) -> Effects {
+        let now = cx.now();
+        if now < self.outage.due {
+            return Effects::NONE;
         }
-        (self.chains[at].outage.vote, self.chains[at].outage.due) =
-            (self.availability_vote(at), now + INTERVAL);
+        (self.outage.vote, self.outage.due) = (self.availability_vote(cx), now + INTERVAL);
         let vetoed = Vec::from_iter(
-            self.availability_votes(at).flatten().flat_map(|vote| vote.vetoes.keys().cloned()),
+            self.availability_votes(cx).flatten().flat_map(|vote| vote.vetoes.keys().cloned()),
         );
-        self.chains[at].outage.vetoed.extend(vetoed.into_iter().map(|standby| (standby, now + INTERVAL)));
-        let choice = self.is_stuck(at).then(|| self.rescue_target(at));
+        self.outage.vetoed.extend(vetoed.into_iter().map(|standby| (standby, now + INTERVAL)));
+        let choice = self.is_stuck(cx).then(|| self.rescue_target(cx));
         let obstacle = choice
             .clone()
             .and_then(Result::err)
             .map(|why| format!("clients cannot work, and stay because {why}"));
-        let chain = &mut self.chains[at];
-        if let Some(why) = obstacle.as_ref().filter(|_| obstacle != chain.outage.obstacle) {
-            tracing::warn!(virtual_cluster = chain.id.name(), "{why}");
+        if let Some(why) = obstacle.as_ref().filter(|_| obstacle != self.outage.obstacle) {
+            tracing::warn!(virtual_cluster = self.id.name(), "{why}");
         }
-        chain.outage.obstacle = obstacle;
+        self.outage.obstacle = obstacle;
         if matches!(choice, Some(Ok(_))) {
-            self.step(at, Input::Timer);
+            return self.step(cx, Input::Timer);
         }
+        Effects::NONE
     }
 
     /// What the machine has to know at its next step.
-    pub(in super::super) fn rescue(&self, at: usize) -> Rescue {
-        let (chain, now, is_stuck) = (&self.chains[at], self.around.clock.now(), self.is_stuck(at));
+    pub(in super::super) fn rescue(&self, cx: &Context<'_>) -> Rescue {
+        let (now, is_stuck) = (cx.now(), self.is_stuck(cx));
         let is_impaired = is_stuck
-            || self.active_troubles(at).iter().any(|(_, trouble)| {
+            || self.active_troubles(cx).iter().any(|(_, trouble)| {
                 trouble.is_lasting(now) && (trouble.stuck.is_some() || !trouble.cause.is_readable())
             });
-        if !is_impaired || !self.others().all(|(_, report)| report.knows_partial_outages) {
+        if !is_impaired || !cx.others().all(|(_, report)| report.knows_partial_outages) {
             return Rescue::default();
         }
         let has_copier =
-            |name: &Arc<str>| chain.one_log.as_ref().is_some_and(|logs| logs.copiers.to(name).is_some());
+            |name: &Arc<str>| self.one_log.as_ref().is_some_and(|logs| logs.copiers.to(name).is_some());
         let targets = Vec::from_iter(
-            chain
-                .clusters
+            self.clusters
                 .iter()
-                .filter(|name| chain.machine.can_fail_over_to(name) && has_copier(name))
+                .filter(|name| self.machine.can_fail_over_to(name) && has_copier(name))
                 .cloned(),
         );
-        Rescue { due: self.rescue_target(at).ok().filter(|to| is_stuck && targets.contains(to)), targets }
+        Rescue { due: self.rescue_target(cx).ok().filter(|to| is_stuck && targets.contains(to)), targets }
     }
 
     /// Whether a rescue may soon follow. Answers that wait meanwhile are not the fault of a standby, which has to stay in sync for it.
-    pub(in super::super) fn expects_rescue(&self, at: usize) -> bool {
-        let Some(after) = self.chains[at].rules.unavailable_after else { return false };
+    pub(in super::super) fn expects_rescue(&self, cx: &Context<'_>) -> bool {
+        let Some(after) = self.rules.unavailable_after else { return false };
         let unreadable =
-            self.active_troubles(at).into_iter().filter(|(_, trouble)| !trouble.cause.is_readable());
+            self.active_troubles(cx).into_iter().filter(|(_, trouble)| !trouble.cause.is_readable());
         unreadable
             .map(|(_, trouble)| trouble.since)
             .max()
-            .is_some_and(|since| self.around.clock.now() < since + after + 2 * KAFKA_HEALS)
-    }
-
-    fn monitor(&self, name: &Arc<str>) -> Option<&ClusterMonitor> {
-        self.clusters.iter().find(|cluster| cluster.config.name == *name)
+            .is_some_and(|since| cx.now() < since + after + 2 * KAFKA_HEALS)
     }
 
     /// Those of the active cluster that concern a replicated chain.
-    fn active_troubles(&self, at: usize) -> Vec<(&TopicPartition, &Trouble)> {
-        let chain = &self.chains[at];
-        let active = chain.serving().filter(|_| chain.wants_copies()).and_then(|name| self.monitor(name));
+    fn active_troubles<'a>(&'a self, cx: &'a Context<'_>) -> Vec<(&'a TopicPartition, &'a Trouble)> {
+        let active = self.serving().filter(|_| self.wants_copies()).and_then(|name| cx.monitor(name));
         let Some(all) = active.map(|active| active.inspector.found.troubles()).filter(|all| !all.is_empty())
         else {
             return Vec::new();
         };
-        let served = self.served_by(chain);
+        let served = self.served_by(cx);
         all.iter()
             .filter(|((topic, _), _)| {
                 is_coordinator_log(topic) || (!is_cluster_local(topic) && served.has(topic))
@@ -139,40 +128,39 @@ impl Reconciler {
             .collect()
     }
 
-    fn availability_vote(&self, at: usize) -> Option<AvailabilityVote> {
-        let (chain, troubles) = (&self.chains[at], self.active_troubles(at));
-        let (after, active) = (chain.rules.unavailable_after?, self.monitor(chain.serving()?)?);
+    fn availability_vote(&self, cx: &Context<'_>) -> Option<AvailabilityVote> {
+        let troubles = self.active_troubles(cx);
+        let (after, active) = (self.rules.unavailable_after?, cx.monitor(self.serving()?)?);
         let overdue = || {
             troubles
                 .iter()
                 .filter(|(_, trouble)| trouble.stuck >= Some(after))
                 .map(|(_, trouble)| trouble.cause)
         };
-        let standbys = chain
+        let standbys = self
             .clusters
             .iter()
             .filter(|name| **name != active.config.name)
-            .filter_map(|name| self.monitor(name));
+            .filter_map(|name| cx.monitor(name));
         Some(AvailabilityVote {
-            term: chain.machine.term(),
-            is_stuck: overdue().any(|cause| cause != Cause::OutOfReach) || self.has_hidden_writes(at, after),
+            term: self.machine.term(),
+            is_stuck: overdue().any(|cause| cause != Cause::OutOfReach) || self.has_hidden_writes(cx, after),
             is_cut_off: overdue().any(|cause| cause == Cause::OutOfReach),
             misses_leader: troubles.iter().any(|(_, trouble)| trouble.cause == Cause::OutOfReach),
             vetoes: standbys
-                .filter_map(|standby| Some((standby.config.name.clone(), self.veto(chain, active, standby)?)))
+                .filter_map(|standby| Some((standby.config.name.clone(), self.veto(cx, active, standby)?)))
                 .collect(),
         })
     }
 
     /// Below its minimum a partition takes records with `acks=1`, and Kafka 4 shows them to no consumer. No client gets an error.
-    fn has_hidden_writes(&self, at: usize, after: Duration) -> bool {
-        let is_overdue = |trouble: &Trouble| {
-            trouble.cause == Cause::BelowMinimum && self.around.clock.now() >= trouble.since + after
-        };
-        let overdue = self.active_troubles(at).into_iter().filter(|(_, trouble)| is_overdue(trouble));
+    fn has_hidden_writes(&self, cx: &Context<'_>, after: Duration) -> bool {
+        let is_overdue =
+            |trouble: &Trouble| trouble.cause == Cause::BelowMinimum && cx.now() >= trouble.since + after;
+        let overdue = self.active_troubles(cx).into_iter().filter(|(_, trouble)| is_overdue(trouble));
         let (topics, mut is_written) = (BTreeSet::from_iter(overdue.map(|((topic, _), _)| topic)), false);
         for (_, metrics) in
-            self.around.metrics.iter().filter(|(name, _)| !topics.is_empty() && self.chains[at].is_of(name))
+            cx.around.metrics.iter().filter(|(name, _)| !topics.is_empty() && self.is_of(name))
         {
             metrics.open.visit(&mut |client| {
                 is_written |=
@@ -183,14 +171,10 @@ impl Reconciler {
     }
 
     /// Why a standby could not serve the clients of this instance.
-    fn veto(&self, chain: &Chain, active: &ClusterMonitor, standby: &ClusterMonitor) -> Option<String> {
+    fn veto(&self, cx: &Context<'_>, active: &ClusterMonitor, standby: &ClusterMonitor) -> Option<String> {
         let [originals, copies] = [active, standby].map(|cluster| cluster.shared.topology.load());
-        let lasting = standby
-            .inspector
-            .found
-            .troubles()
-            .iter()
-            .filter(|(_, trouble)| trouble.is_lasting(self.around.clock.now()));
+        let lasting =
+            standby.inspector.found.troubles().iter().filter(|(_, trouble)| trouble.is_lasting(cx.now()));
         let mut lacking = BTreeSet::from_iter(lasting.map(|((topic, _), _)| topic));
         if lacking.iter().any(|topic| is_coordinator_log(topic)) {
             return Some("has unavailable coordinators".into());
@@ -200,11 +184,11 @@ impl Reconciler {
             originals
                 .topics
                 .keys()
-                .filter(|topic| !copies.topics.contains_key(*topic) && chain.copy.excludes(topic)),
+                .filter(|topic| !copies.topics.contains_key(*topic) && self.copy.excludes(topic)),
         );
         lacking.first()?;
-        let (served, mut used) = (self.served_by(chain), active.inspector.found.doubted());
-        let (_, metrics) = self.around.metrics.iter().find(|(name, _)| chain.is_of(name))?;
+        let (served, mut used) = (self.served_by(cx), active.inspector.found.doubted());
+        let (_, metrics) = cx.around.metrics.iter().find(|(name, _)| self.is_of(name))?;
         metrics.open.visit(&mut |client| {
             used.extend(client.topics.keys().filter(|topic| lacking.contains(topic)).cloned());
         });
@@ -214,51 +198,51 @@ impl Reconciler {
     }
 
     /// One for each instance with the chain; `None`: it has no vote on the present term.
-    fn availability_votes(&self, at: usize) -> impl Iterator<Item = Option<&AvailabilityVote>> {
-        let chain = &self.chains[at];
-        let others = self.others().filter(|(_, report)| report.chains.contains_key(chain.id.name()));
+    fn availability_votes<'a>(
+        &'a self,
+        cx: &'a Context<'_>,
+    ) -> impl Iterator<Item = Option<&'a AvailabilityVote>> {
+        let others = cx.others().filter(|(_, report)| report.chains.contains_key(self.id.name()));
         let all = others
-            .map(|(_, report)| report.availability.get(chain.id.name()))
-            .chain([chain.outage.vote.as_ref()]);
-        all.map(|vote| vote.filter(|vote| vote.term == chain.machine.term() && chain.serving().is_some()))
+            .map(|(_, report)| report.availability.get(self.id.name()))
+            .chain([self.outage.vote.as_ref()]);
+        all.map(|vote| vote.filter(|vote| vote.term == self.machine.term() && self.serving().is_some()))
     }
 
-    fn is_stuck(&self, at: usize) -> bool {
-        let votes = || self.availability_votes(at).flatten();
+    fn is_stuck(&self, cx: &Context<'_>) -> bool {
+        let votes = || self.availability_votes(cx).flatten();
         let is_agreed =
-            2 * votes().filter(|vote| vote.misses_leader).count() > self.availability_votes(at).count();
+            2 * votes().filter(|vote| vote.misses_leader).count() > self.availability_votes(cx).count();
         votes().any(|vote| vote.is_stuck || (vote.is_cut_off && is_agreed))
     }
 
     /// The first standby that can serve all that is in use, or why there is none.
-    fn rescue_target(&self, at: usize) -> Result<Arc<str>, String> {
-        let chain = &self.chains[at];
-        if !chain.rules.automatic {
+    fn rescue_target(&self, cx: &Context<'_>) -> Result<Arc<str>, String> {
+        if !self.rules.automatic {
             return Err("failover.automatic is off".into());
-        } else if let Some(why) = self.store_fault(chain) {
+        } else if let Some(why) = self.store_fault(cx) {
             return Err(why);
-        } else if self.availability_votes(at).any(|vote| vote.is_none()) {
+        } else if self.availability_votes(cx).any(|vote| vote.is_none()) {
             return Err("not all instances have failover.unavailable_after".into());
         }
-        let troubled = BTreeSet::from_iter(self.active_troubles(at).into_iter().map(|((topic, _), _)| topic));
+        let troubled = BTreeSet::from_iter(self.active_troubles(cx).into_iter().map(|((topic, _), _)| topic));
         let obstacle = |name: &Arc<str>| {
-            let copier = chain.one_log.as_ref().and_then(|logs| logs.copiers.to(name));
-            let Some(copies) = copier
-                .filter(|_| chain.machine.can_fail_over_to(name))
-                .map(|copier| copier.progress().topics)
+            let copier = self.one_log.as_ref().and_then(|logs| logs.copiers.to(name));
+            let Some(copies) =
+                copier.filter(|_| self.machine.can_fail_over_to(name)).map(|copier| copier.progress().topics)
             else {
                 return Some("has no quorum, or is not in sync".into());
             };
             let mut healthy =
                 copies.iter().filter(|copy| !troubled.contains(&copy.topic) && copy.stopped_partitions == 0);
             let behind = healthy.find(|copy| {
-                chain.in_sync_since(name).is_none() && copy.lag_seconds > chain.rules.catch_up.as_secs()
+                self.in_sync_since(name).is_none() && copy.lag_seconds > self.rules.catch_up.as_secs()
             });
-            let veto = self.availability_votes(at).flatten().find_map(|vote| vote.vetoes.get(name).cloned());
+            let veto = self.availability_votes(cx).flatten().find_map(|vote| vote.vetoes.get(name).cloned());
             veto.or(behind.map(|copy| format!("is behind with topic {}", copy.topic)))
-                .or(chain.keeps_failing(name).then(|| "has failed again and again".into()))
+                .or(self.keeps_failing(name).then(|| "has failed again and again".into()))
         };
-        let standbys = chain.clusters.iter().filter(|name| chain.machine.active() != Some(name));
+        let standbys = self.clusters.iter().filter(|name| self.machine.active() != Some(name));
         let judged =
             standbys.map(|name| obstacle(name).map_or(Ok(name.clone()), |why| Err(format!("{name} {why}"))));
         judged.min_by_key(Result::is_err).unwrap_or_else(|| Err("the chain has no standby".into()))

@@ -3,37 +3,44 @@
 use super::super::{
     chain::Chain,
     chain_logs::{ChainLogs, SwitchedLogs},
+    context::Context,
+    effects::{Effect, Effects},
     events::Event,
-    reconciler::Reconciler,
 };
-use pointsman_core::{failover::moves::Step, limits::LOGS_WAIT};
+use pointsman_core::{Now, failover::moves::Step, limits::LOGS_WAIT};
+use std::future::Future;
 use tokio::time::timeout;
 
-impl Reconciler {
-    pub(in super::super) fn on_logs_made(&mut self, at: usize, made: SwitchedLogs) {
-        let (chain, generation) = (&mut self.chains[at], made.generation);
-        let Some(logs) = chain.one_log.as_mut().filter(|logs| logs.measuring() == Some(generation)) else {
-            return;
+impl Chain {
+    pub(in super::super) fn on_logs_made(&mut self, cx: &Context<'_>, made: SwitchedLogs) -> Effects {
+        let generation = made.generation;
+        let Some(logs) = self.one_log.as_mut().filter(|logs| logs.measuring() == Some(generation)) else {
+            return Effects::NONE;
         };
         let takes_in = !made.returned.is_empty();
         logs.prepare(made);
         if takes_in {
             // That cluster lacks the commits of its outage. They must survive a crash and the loss of the cluster that has them.
-            chain.refresh_state(self.around.clock.now());
+            self.refresh_state(cx.now());
         }
-        self.complete_step(at, Step::Measure, generation);
+        self.complete_step(cx, Step::Measure, generation)
     }
 
-    pub(super) fn store_logs(&mut self, at: usize, generation: u64) {
-        if self.fleet.is_some() {
+    pub(super) fn store_logs(&mut self, cx: &Context<'_>, generation: u64) -> Effects {
+        if cx.fleet.is_some() {
             // The leader of a fleet publishes nothing before it is stored.
-            return self.complete_step(at, Step::Store, generation);
+            return self.complete_step(cx, Step::Store, generation);
         }
-        let (ticket, events) = (self.save(), self.events.clone());
-        let must_store = self.must_store(at);
-        let Chain { id, one_log, .. } = &self.chains[at];
+        Effects::of([Effect::Save]).then(move |chain, cx| chain.await_store(cx, generation))
+    }
+
+    /// Reports when the store and the clusters have the newest state.
+    fn await_store(&self, cx: &Context<'_>, generation: u64) {
+        let (ticket, events) = (cx.decisions.writer.ticket(), cx.events.clone());
+        let must_store = self.must_store(cx);
+        let Self { id, one_log, .. } = self;
         let (id, copies) = (id.clone(), one_log.iter().map(ChainLogs::copied).collect());
-        self.around.tasks.spawn(async move {
+        cx.around.tasks.spawn(async move {
             let (stored, ()) = tokio::join!(timeout(LOGS_WAIT, ticket.clone().stored()), await_copies(id.name(), copies));
             if stored.is_err() && must_store {
                 tracing::warn!(virtual_cluster = id.name(), "clients wait until the logs of the switch are stored");
@@ -49,26 +56,27 @@ impl Reconciler {
         });
     }
 
-    pub(super) fn release_logs(&mut self, at: usize, generation: u64) {
-        let now = self.around.clock.now();
-        let chain = &mut self.chains[at];
-        if !chain.one_log.as_mut().is_some_and(|logs| logs.adopt(generation, now)) {
-            return;
+    pub(super) fn release_logs(&mut self, cx: &Context<'_>, generation: u64) -> Effects {
+        let now = cx.now();
+        if !self.one_log.as_mut().is_some_and(|logs| logs.adopt(generation, now)) {
+            return Effects::NONE;
         }
-        self.amending.hurry(now);
-        self.note_term(at);
-        self.exchange_logs();
-        // Each proposal of a fleet has a new generation. If one were left out, instances would conclude that they have missed the fence.
-        if self.fleet.is_none() {
-            self.publish_next();
-        }
-        // With a higher generation than every state that lacks these logs.
-        self.save();
-        if let Some(logs) = self.chains[at].one_log.as_mut().filter(|logs| logs.awaits_topics) {
+        Effects::of([Effect::Hurry(now)])
+            .then(Self::note_term)
+            .and([Effect::ExchangeLogs])
+            // Each proposal of a fleet has a new generation. If one were left out, instances would conclude that they have missed the fence.
+            .and(cx.fleet.is_none().then_some(Effect::PublishNext))
+            // With a higher generation than every state that lacks these logs.
+            .and([Effect::Save])
+            .then(move |chain, cx| chain.end_move(cx, generation, now))
+    }
+
+    fn end_move(&mut self, cx: &Context<'_>, generation: u64, now: Now) {
+        if let Some(logs) = self.one_log.as_mut().filter(|logs| logs.awaits_topics) {
             (logs.awaits_topics, logs.moved_at) = (false, Some(now));
-            self.list_topics(at);
+            self.list_active_topics(cx);
         }
-        let Chain { id, machine, one_log: Some(logs), .. } = &self.chains[at] else { return };
+        let Self { id, machine, one_log: Some(logs), .. } = self else { return };
         tracing::info!(
             virtual_cluster = id.name(),
             generation,

@@ -1,6 +1,11 @@
 //! Synchronous topics that lose their own protection, and wait after a failover (`docs/decisions/0056-protection-per-topic.md`).
 
-use crate::reconcile::{chain::Chain, chain_logs::ChainLogs, reconciler::Reconciler};
+use super::super::{
+    chain::Chain,
+    chain_logs::ChainLogs,
+    context::Context,
+    effects::{Effect, Effects},
+};
 use pointsman_core::{
     failover::Command,
     fleet::facts::Fact,
@@ -110,14 +115,16 @@ impl Chain {
                     && behind.len().max(1) <= well.len()),
         )
     }
-}
 
-impl Reconciler {
     /// Takes the vote of a copier on any instance.
-    pub(super) fn on_topics_behind(&mut self, at: usize, (standby, term): (ClusterId, u32), topics: Behind) {
-        let (follows, is_known) =
-            (self.follows(), self.others().all(|(_, report)| report.knows_partial_outages));
-        let Some(logs) = &mut self.chains[at].one_log else { return };
+    pub(super) fn on_topics_behind(
+        &mut self,
+        cx: &Context<'_>,
+        (standby, term): (ClusterId, u32),
+        topics: Behind,
+    ) {
+        let (follows, is_known) = (cx.follows(), cx.others().all(|(_, report)| report.knows_partial_outages));
+        let Some(logs) = &mut self.one_log else { return };
         let Some(journal) = logs.journal().filter(|_| follows) else {
             return logs.sync.topics_behind.entry((standby, term)).or_default().extend(topics);
         };
@@ -131,21 +138,20 @@ impl Reconciler {
     }
 
     /// On the leader: decides about those votes.
-    pub(super) fn except_topics(&mut self, at: usize) {
-        let is_known = self.others().all(|(_, report)| report.knows_partial_outages);
-        let chain = &mut self.chains[at];
-        let Some(logs) = &mut chain.one_log else { return };
+    pub(super) fn except_topics(&mut self, cx: &Context<'_>) -> Effects {
+        let is_known = cx.others().all(|(_, report)| report.knows_partial_outages);
+        let Some(logs) = &mut self.one_log else { return Effects::NONE };
         let (mut votes, mut has_changed) = (std::mem::take(&mut logs.sync.topics_behind), false);
         for (standby, topic) in
-            logs.sync.emptied.drain(..).filter(|(_, topic)| chain.copy.is_synchronous(topic))
+            logs.sync.emptied.drain(..).filter(|(_, topic)| self.copy.is_synchronous(topic))
         {
             let why = format!("it has lost its copy of topic {topic}");
-            votes.entry((standby, chain.machine.term())).or_default().insert(topic, why);
+            votes.entry((standby, self.machine.term())).or_default().insert(topic, why);
         }
-        votes.retain(|(_, term), _| *term == chain.machine.term());
+        votes.retain(|(_, term), _| *term == self.machine.term());
         for (key @ (standby, _), mut topics) in votes {
-            let can_except = is_known && chain.can_except(standby, &topics) == Some(true);
-            let Some(ChainLogs { sync, .. }) = &mut chain.one_log else { return };
+            let can_except = is_known && self.can_except(standby, &topics) == Some(true);
+            let Some(ChainLogs { sync, .. }) = &mut self.one_log else { return Effects::NONE };
             if !can_except {
                 sync.behind.extend(topics.pop_first().map(|(_, why)| (key, why)));
                 continue;
@@ -153,46 +159,44 @@ impl Reconciler {
             for (topic, why) in topics {
                 let transition = sync.members.step_topic(
                     &topic,
-                    TopicInput::Behind { publishes_first: self.fleet.is_none() },
-                    self.generation + 1,
+                    TopicInput::Behind { publishes_first: cx.fleet.is_none() },
+                    cx.decisions.generation + 1,
                 );
                 if transition == Some(Transition::Left) {
-                    tracing::warn!(virtual_cluster = chain.id.name(), "topic {topic} is not in sync: {why}");
+                    tracing::warn!(virtual_cluster = self.id.name(), "topic {topic} is not in sync: {why}");
                 }
                 has_changed |= transition.is_some();
             }
         }
-        if has_changed {
-            self.amending.hurry(self.around.clock.now());
-            self.decide();
-        }
+        Effects::when(has_changed, [Effect::Hurry(cx.now()), Effect::Decide])
     }
 
     /// On the leader: takes a step of topics back into sync. The reply follows when all instances have it.
     pub(super) fn include_topics(
         &mut self,
-        at: usize,
+        cx: &Context<'_>,
         topics: &[Arc<str>],
         input: TopicInput,
         reply: oneshot::Sender<u64>,
-    ) {
-        let (Chain { id, one_log: Some(logs), .. }, mut has_changed) = (&mut self.chains[at], false) else {
-            return;
+    ) -> Effects {
+        let (Self { id, one_log: Some(logs), .. }, mut has_changed) = (self, false) else {
+            return Effects::NONE;
         };
         for topic in topics {
             let is_due = input != TopicInput::Await
                 || logs.sync.members.awaited().all(|standby| logs.is_copied(standby, topic));
-            let transition =
-                is_due.then(|| logs.sync.members.step_topic(topic, input, self.generation + 1)).flatten();
+            let transition = is_due
+                .then(|| logs.sync.members.step_topic(topic, input, cx.decisions.generation + 1))
+                .flatten();
             if transition == Some(Transition::Joined) {
                 tracing::info!(virtual_cluster = id.name(), "topic {topic} is in sync");
             }
             has_changed |= transition.is_some();
         }
         if has_changed {
-            logs.sync.confirming.push((self.generation + 1, reply));
-            self.decide();
+            logs.sync.confirming.push((cx.decisions.generation + 1, reply));
         }
+        Effects::when(has_changed, [Effect::Decide])
     }
 }
 

@@ -2,8 +2,15 @@
 //!
 //! The activation is stored together with the logs, unless these take long.
 
-use super::super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
-use crate::{reconcile::chain_logs::ChainLogs, state::ChainState};
+use super::super::{
+    chain::Chain,
+    chain_logs::ChainLogs,
+    cluster::ClusterMonitor,
+    context::{Context, Local},
+    membership::Fleet,
+    publish,
+};
+use crate::state::ChainState;
 use pointsman_core::{
     Now,
     config::{Config, Positions, Replication},
@@ -34,43 +41,41 @@ impl Chain {
             logs.serve(term);
         }
     }
-}
 
-impl Reconciler {
     /// The work of an instance in a fleet on the logs of a chain, in each round.
-    pub(super) fn check_shared_logs(&mut self, at: usize, now: Now) {
-        let follows = self.follows();
-        let Chain { one_log: Some(logs), handover, .. } = &mut self.chains[at] else { return };
+    pub(super) fn check_shared_logs(&mut self, cx: &Context<'_>, now: Now) {
+        let follows = cx.follows();
+        let Self { one_log: Some(logs), handover, .. } = self else { return };
         logs.check_rejoined(&handover.members, now);
-        self.clusters.iter().for_each(|cluster| logs.forget_grown(&cluster.config.name, cluster.listed_at));
+        cx.clusters.iter().for_each(|cluster| logs.forget_grown(&cluster.config.name, cluster.listed_at));
         if follows {
-            self.clusters.iter().for_each(|cluster| logs.share_replaced(&cluster.shared));
-            self.clusters.iter().filter(|of| of.has_topics).for_each(|of| logs.share_new_topics(&of.shared));
+            cx.clusters.iter().for_each(|cluster| logs.share_replaced(&cluster.shared));
+            cx.clusters.iter().filter(|of| of.has_topics).for_each(|of| logs.share_new_topics(&of.shared));
         }
     }
 
-    /// Whether the next proposal waits for the logs of a switch. An activation without them serves nobody, and theirs would wait behind it.
-    pub(in super::super) fn awaits_logs(&self) -> bool {
-        let now = self.around.clock.now();
-        let mut all = self.chains.iter().filter_map(|chain| chain.one_log.as_ref());
-        all.any(|logs| logs.measuring().is_some() && now < logs.awaited_until)
-    }
-
     /// Whether the members on all other instances have joined again since a cluster was taken in.
-    pub(super) fn have_others_rejoined(&self, at: usize) -> bool {
-        let clusters = self.chains[at].one_log.as_ref().and_then(ChainLogs::clusters);
+    pub(super) fn have_others_rejoined(&self, cx: &Context<'_>) -> bool {
+        let clusters = self.one_log.as_ref().and_then(ChainLogs::clusters);
         let newest = clusters.map_or(0, Clusters::newest);
-        self.reports_on(at).all(|report| report.rejoined.is_none_or(|rejoined| rejoined >= newest))
+        self.reports_on(cx).all(|report| report.rejoined.is_none_or(|rejoined| rejoined >= newest))
     }
+}
 
-    /// A line for each virtual cluster whose one log a new configuration would turn on or off in a running fleet.
-    pub(in super::super) fn toggled_logs(&self, new: &Config) -> Vec<String> {
-        let toggled = new.virtual_clusters.iter().filter(|of| {
-            let differs = |chain: &Chain| chain.one_log.is_some() != (of.positions == Positions::OneLog);
-            self.fleet.is_some() && self.chains.iter().any(|chain| chain.is_of(&of.name) && differs(chain))
-        });
-        toggled.map(|of| must_agree(&of.name)).collect()
-    }
+/// Whether the next proposal waits for the logs of a switch. An activation without them serves nobody, and theirs would wait behind it.
+pub(in super::super) fn awaits_logs(local: &Local<'_>) -> bool {
+    let now = local.now();
+    let mut all = local.chains.iter().filter_map(|chain| chain.one_log.as_ref());
+    all.any(|logs| logs.measuring().is_some() && now < logs.awaited_until)
+}
+
+/// A line for each virtual cluster whose one log a new configuration would turn on or off in a running fleet.
+pub(in super::super) fn toggled_logs(local: &Local<'_>, fleet: Option<&Fleet>, new: &Config) -> Vec<String> {
+    let toggled = new.virtual_clusters.iter().filter(|of| {
+        let differs = |chain: &Chain| chain.one_log.is_some() != (of.positions == Positions::OneLog);
+        fleet.is_some() && local.chains.iter().any(|chain| chain.is_of(&of.name) && differs(chain))
+    });
+    toggled.map(|of| must_agree(&of.name)).collect()
 }
 
 /// Checks that the running instances have one log and MirrorMaker 2 where this one has them, and nowhere else.

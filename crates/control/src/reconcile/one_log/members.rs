@@ -1,11 +1,16 @@
 //! Which clusters of a chain with `positions: one_log` are live.
 
 use super::{
-    super::{chain::Chain, cluster::ClusterMonitor, copies::Copies, reconciler::Reconciler},
+    super::{
+        chain::Chain,
+        chain_logs::ChainLogs,
+        cluster::ClusterMonitor,
+        context::Context,
+        effects::{Effect, Effects},
+    },
     plan::{deleted, topics},
 };
-use crate::replication::Copier;
-use crate::{reconcile::chain_logs::ChainLogs, state::State};
+use crate::{replication::Copier, state::State};
 use pointsman_core::{
     Now,
     cluster::health::Standing,
@@ -72,109 +77,99 @@ impl Chain {
         let is_new = self.machine.last().is_none() && !self.one_log.as_ref()?.has_begun();
         self.clusters.first().filter(|_| is_new && self.wants_copies())
     }
-}
 
-impl Reconciler {
-    /// Copies each chain's part of a state to the clusters that are live in it. While clients wait for a switch, its steps are not copied
+    /// Copies this chain's part of a state to the clusters that are live in it. While clients wait for a switch, its steps are not copied
     /// unless they have news: that would delay the switch, and the copy of its logs.
-    pub(in super::super) fn copy_state(&mut self, state: &State) {
-        self.copy_migrations(state);
-        // A migration waits for the copies of its placements, also during a switch.
-        let migrates = self.virtual_clusters.iter().any(|of| of.barrier.is_some());
-        for chain in &mut self.chains {
-            let is_replicated = chain.is_replicated();
-            let Some(logs) = &mut chain.one_log else { continue };
-            let saved = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref());
-            let version = saved.and_then(|saved| saved.fleet).map(|fleet| fleet.version);
-            let is_planned = chain.machine.settling().is_some() || chain.machine.planned().is_some();
-            // Without new logs, clients get the next epochs before any further copy is written.
-            let moves_logs = chain.machine.heading().is_some_and(|to| !logs.is_on(to));
-            let is_fenced = (chain.machine.switching() || chain.machine.settling().is_some()) && moves_logs;
-            let is_step =
-                logs.measuring().is_some() || if self.fleet.is_some() { is_planned } else { is_fenced };
-            if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step && !migrates) {
-                continue;
-            }
-            let is_urgent = self.fleet.is_some() || migrates || logs.is_switching();
-            logs.copies.after = (!is_urgent).then(|| self.writer.next_ticket());
-            let live = saved.and_then(|saved| saved.clusters.as_ref());
-            let gets_copy = |cluster: &ClusterMonitor| {
-                let is_replica = is_replicated && cluster.health.verdict().standing != Standing::Lost;
-                live.zip(logs.id(&cluster.config.name))
-                    .is_some_and(|(live, id)| is_replica || live.is_live(id))
-            };
-            let members =
-                self.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.config.name));
-            let members: Vec<_> = members.map(|cluster| (&*cluster.shared, gets_copy(cluster))).collect();
-            logs.copies.write(state, &chain.id, &members, (&self.around.dialer, &self.around.tasks));
+    pub(in super::super) fn write_copies(&mut self, cx: &Context<'_>, state: &State, migrates: bool) {
+        let is_replicated = self.is_replicated();
+        let Some(logs) = &mut self.one_log else { return };
+        let saved = state.chains.get(&self.id).and_then(|chain| chain.one_log.as_ref());
+        let version = saved.and_then(|saved| saved.fleet).map(|fleet| fleet.version);
+        let is_planned = self.machine.settling().is_some() || self.machine.planned().is_some();
+        // Without new logs, clients get the next epochs before any further copy is written.
+        let moves_logs = self.machine.heading().is_some_and(|to| !logs.is_on(to));
+        let is_fenced = (self.machine.switching() || self.machine.settling().is_some()) && moves_logs;
+        let is_step = logs.measuring().is_some() || if cx.fleet.is_some() { is_planned } else { is_fenced };
+        if !logs.copies.is_due(version, self.handover.saved_beginnings, is_step && !migrates) {
+            return;
         }
-    }
-
-    /// Ends the writers of the copies, and the preparation of failovers. In a fleet only the leader has them.
-    pub(in super::super) fn stop_copying(&mut self) {
-        self.virtual_clusters.iter_mut().for_each(|of| of.copies = Copies::default());
-        for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
-            (logs.copies, logs.preparation, logs.forecast) = Default::default();
-        }
+        let is_urgent = cx.fleet.is_some() || migrates || logs.is_switching();
+        logs.copies.after = (!is_urgent).then(|| cx.decisions.writer.next_ticket());
+        let live = saved.and_then(|saved| saved.clusters.as_ref());
+        let gets_copy = |cluster: &ClusterMonitor| {
+            let is_replica = is_replicated && cluster.health.verdict().standing != Standing::Lost;
+            live.zip(logs.id(&cluster.config.name)).is_some_and(|(live, id)| is_replica || live.is_live(id))
+        };
+        let members = cx.clusters.iter().filter(|cluster| self.clusters.contains(&cluster.config.name));
+        let members: Vec<_> = members.map(|cluster| (&*cluster.shared, gets_copy(cluster))).collect();
+        logs.copies.write(state, &self.id, &members, (&cx.around.dialer, &cx.around.tasks));
     }
 
     /// A group could not get its offsets on a standby.
     pub(in super::super) fn on_group_blocked(&mut self, cluster: &str, now: Now) {
-        for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
-            if let Some(id) = logs.id(cluster) {
-                logs.note_blocked(id, now);
-                logs.share_blocked(cluster);
-            }
+        if let Some(logs) = &mut self.one_log
+            && let Some(id) = logs.id(cluster)
+        {
+            logs.note_blocked(id, now);
+            logs.share_blocked(cluster);
         }
     }
 
     /// Leaves out clusters that are down, and takes them in again when they have been back for `hold`. Producers stay where they are.
-    pub(in super::super) fn check_logs(&mut self, at: usize, now: Now) {
-        self.check_shared_logs(at, now);
-        self.watch_copies(at, now);
-        self.chains[at].one_log.iter_mut().for_each(ChainLogs::note_live);
-        if !self.follows() && self.chains[at].one_log.is_some() {
-            self.decide_logs(at, self.have_others_rejoined(at), now);
-            let can_store = self.store_fault(&self.chains[at]).is_none();
-            self.chains[at].note_unready(&self.clusters, can_store, now);
-            self.prepare_failover(at, now);
+    pub(in super::super) fn check_logs(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        self.check_shared_logs(cx, now);
+        self.watch_copies(cx, now)
+            .then(|chain, _| chain.one_log.iter_mut().for_each(ChainLogs::note_live))
+            .then(move |chain, cx| chain.lead_logs(cx, now))
+            .then(|chain, _| {
+                chain.one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
+                chain.limit_recall();
+            })
+            .then(Self::check_in_sync)
+            .then(Self::run_copiers)
+    }
+
+    /// On a single instance or a leader: changes the logs, and prepares the next failover.
+    fn lead_logs(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        if cx.follows() || self.one_log.is_none() {
+            return Effects::NONE;
         }
-        self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
-        self.chains[at].limit_recall();
-        self.check_in_sync(at);
-        self.run_copiers(at);
+        self.decide_logs(cx, self.have_others_rejoined(cx), now).then(move |chain, cx| {
+            let can_store = chain.store_fault(cx).is_none();
+            chain.note_unready(cx.clusters, can_store, now);
+            chain.prepare_failover(cx, now);
+        })
     }
 
     /// `elsewhere`: the members on all other instances have joined again.
-    fn decide_logs(&mut self, at: usize, elsewhere: bool, now: Now) {
-        let is_replicated = self.chains[at].is_replicated();
-        let has_room = self.span_limit.allows_switch_in_place(self.chains[at].id.virtual_cluster());
-        let Chain { handover, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at]
-        else {
-            return;
+    fn decide_logs(&mut self, cx: &Context<'_>, elsewhere: bool, now: Now) -> Effects {
+        let is_replicated = self.is_replicated();
+        let has_room = cx.span_limit.allows_switch_in_place(self.id.virtual_cluster());
+        let Self { handover, machine, one_log: Some(logs), clusters, rules, .. } = self else {
+            return Effects::NONE;
         };
-        let Some(active) = machine.active().cloned() else { return };
+        let Some(active) = machine.active().cloned() else { return Effects::NONE };
         if logs.is_switching() {
-            return;
+            return Effects::NONE;
         }
         if !logs.is_on(&active) {
             // The former process ended in the middle of a switch, or the cluster that was active has not answered since.
-            if now >= logs.switch_at && can_switch(logs, &self.clusters, &active, now) {
-                self.switch_logs(at);
+            if now >= logs.switch_at && can_switch(logs, cx.clusters, &active, now) {
+                return self.switch_logs(cx);
             }
-            return;
+            return Effects::NONE;
         }
-        let (next, is_parting) = (self.generation + 1, machine.parting().is_some());
+        let (next, is_parting) = (cx.decisions.generation + 1, machine.parting().is_some());
         let mut changes =
             Vec::from_iter(logs.end_joining(&handover.members, elsewhere, now).then_some(Change::Published));
-        if !is_replicated && logs.compare_policies(&self.clusters) {
+        if !is_replicated && logs.compare_policies(cx.clusters) {
             changes.push(Change::Published);
         }
         changes.extend(logs.release_waiting_topics().then_some(Change::Published));
         changes.extend(logs.measure_spans(next).then_some(Change::Published));
         changes.extend((logs.copiers.hold.is_some() && now >= logs.retry_at).then_some(Change::Returned));
         let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
-        for cluster in self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
+        for cluster in cx.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
             let name = &cluster.config.name;
             if cluster.has_topics && logs.compare_topics(&cluster.shared, next, now) {
                 changes.push(Change::Published);
@@ -195,7 +190,7 @@ impl Reconciler {
             }
             // A failback takes it in.
             let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);
-            let is_outvoted = self.fleet.is_some() && is_outvoted(logs, cluster, machine.standing(name));
+            let is_outvoted = cx.fleet.is_some() && is_outvoted(logs, cluster, machine.standing(name));
             if *name == active || fails_back || is_outvoted {
                 continue;
             }
@@ -205,13 +200,12 @@ impl Reconciler {
             }
         }
         let is_paused = logs.fault.is_some() && now < logs.retry_at;
-        if changes.contains(&Change::Published) {
-            self.publish_next();
-            self.save();
-        }
+        let effects =
+            Effects::when(changes.contains(&Change::Published), [Effect::PublishNext, Effect::Save]);
         if changes.contains(&Change::Returned) && has_room && !is_parting && !is_paused {
-            self.move_in_place(at, now);
+            return effects.then(move |chain, cx| chain.move_in_place(cx, now));
         }
+        effects
     }
 }
 

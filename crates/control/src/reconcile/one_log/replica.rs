@@ -2,7 +2,13 @@
 //!
 //! Each instance of a fleet reads the checkpoints and measures the lag itself: its sessions need the former, and it may be the next leader.
 
-use super::super::{chain::Chain, chain_logs::ChainLogs, cluster::ClusterMonitor, reconciler::Reconciler};
+use super::super::{
+    chain::Chain,
+    chain_logs::ChainLogs,
+    cluster::ClusterMonitor,
+    context::Context,
+    effects::{Effect, Effects},
+};
 use crate::{
     clock::Clock,
     state::chain_id::ChainId,
@@ -16,7 +22,7 @@ use pointsman_core::{
     observe::status::Uncopied,
 };
 use pointsman_socket::Dialer;
-use std::{sync::Arc, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// Time between two measurements while a planned switch waits.
@@ -30,34 +36,23 @@ impl Chain {
     pub(crate) fn is_replicated(&self) -> bool {
         self.replication == Replication::MirrorMaker2
     }
-}
 
-/// Whether the active cluster is a replica. Migrated topics have logs before any switch.
-fn has_switched(logs: &ChainLogs) -> bool {
-    !logs.logs().is_empty() && logs.clusters().is_some_and(|all| all.newest() > 0)
-}
-
-fn leaders(clusters: [&ClusterMonitor; 2], dialer: &Dialer) -> [Leaders; 2] {
-    clusters.map(|cluster| Leaders::new(cluster.shared.topology.load(), dialer.of(&cluster.config.name)))
-}
-
-impl Reconciler {
     /// The work of each round on a chain with a replication.
-    pub(super) fn watch_copies(&mut self, at: usize, now: Now) {
-        if !self.chains[at].is_replicated() {
-            return;
+    pub(super) fn watch_copies(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        if !self.is_replicated() {
+            return Effects::NONE;
         }
-        self.report_followed_switch(at);
-        self.read_checkpoints(at);
-        self.end_loading(at, now);
-        self.measure_lag(at, now);
-        self.offer_standbys(at);
+        self.report_followed_switch(cx);
+        self.read_checkpoints(cx);
+        self.end_loading(cx, now);
+        self.measure_lag(cx, now);
+        self.offer_standbys(cx)
     }
 
     /// Lets other chains read the standbys that are up. The records of a topic that has left stay on the cluster that was active then.
-    fn offer_standbys(&mut self, at: usize) {
-        let Chain { one_log: Some(logs), clusters, .. } = &mut self.chains[at] else { return };
-        let up = self
+    fn offer_standbys(&mut self, cx: &Context<'_>) -> Effects {
+        let Self { one_log: Some(logs), clusters, .. } = self else { return Effects::NONE };
+        let up = cx
             .clusters
             .iter()
             .filter(|of| of.health.verdict().standing != Standing::Lost)
@@ -67,14 +62,15 @@ impl Reconciler {
         let readable: Vec<_> = standbys.filter_map(|name| logs.id(name)).collect();
         if readable != logs.mirroring.readable {
             logs.mirroring.readable = readable;
-            self.publish_next();
+            return Effects::of([Effect::PublishNext]);
         }
+        Effects::NONE
     }
 
     /// After a start, lets groups continue once the checkpoints and the end offsets of the active cluster are known.
-    fn end_loading(&self, at: usize, now: Now) {
-        let Some(logs) = &self.chains[at].one_log else { return };
-        let active = self.clusters.iter().find(|cluster| logs.is_on(&cluster.config.name));
+    fn end_loading(&self, cx: &Context<'_>, now: Now) {
+        let Some(logs) = &self.one_log else { return };
+        let active = cx.clusters.iter().find(|cluster| logs.is_on(&cluster.config.name));
         let is_loaded = active.is_some_and(|active| {
             logs.mirroring.has_read(&active.config.name) && active.shared.ends.polled().is_some()
         });
@@ -84,10 +80,10 @@ impl Reconciler {
     }
 
     /// Measures the lag of each standby, if it is time. The last result for a lost cluster stays until that is back.
-    fn measure_lag(&mut self, at: usize, now: Now) {
-        let Chain { machine, one_log: Some(logs), clusters, .. } = &mut self.chains[at] else { return };
+    fn measure_lag(&mut self, cx: &Context<'_>, now: Now) {
+        let Self { machine, one_log: Some(logs), clusters, .. } = self else { return };
         let is_up = |c: &&ClusterMonitor| c.has_topics && c.health.verdict().standing == Standing::Quorum;
-        let up = || self.clusters.iter().filter(|c| clusters.contains(&c.config.name)).filter(is_up);
+        let up = || cx.clusters.iter().filter(|c| clusters.contains(&c.config.name)).filter(is_up);
         let Some(active) = up().find(|c| Some(&c.config.name) == machine.active()) else { return };
         let standbys = || up().filter(|c| c.config.name != active.config.name);
         let (due, last) = (&mut logs.lag_due, &logs.uncopied);
@@ -102,10 +98,10 @@ impl Reconciler {
         }
         for standby in standbys() {
             *due = now + UNCOPIED_INTERVAL;
-            let [mut source, mut target] = leaders([active, standby], &self.around.dialer);
+            let [mut source, mut target] = leaders([active, standby], &cx.around.dialer);
             let (from, to, last) = (active.config.name.clone(), standby.config.name.clone(), last.clone());
             let measured = logs.mirroring.measured.clone();
-            self.around.tasks.spawn(async move {
+            cx.around.tasks.spawn(async move {
                 match timeout(UNCOPIED_INTERVAL, measure(&mut source, &mut target)).await {
                     Ok(Ok((Lag { records, .. }, copies))) => last.send_modify(|all| {
                         measured.send_modify(|all| {
@@ -126,8 +122,8 @@ impl Reconciler {
     }
 
     /// Reads the checkpoints on each standby, and after a switch on the active cluster too: groups may come late.
-    fn read_checkpoints(&mut self, at: usize) {
-        let Chain { machine, one_log: Some(logs), clusters, switches, .. } = &mut self.chains[at] else {
+    fn read_checkpoints(&mut self, cx: &Context<'_>) {
+        let Self { machine, one_log: Some(logs), clusters, switches, .. } = self else {
             return;
         };
         let (clusters, switches) = (&*clusters, &*switches);
@@ -139,57 +135,47 @@ impl Reconciler {
         });
         let former = former.filter(|_| has_switched(logs)).cloned();
         let mut wanted = Vec::new();
-        for on in self.clusters.iter().filter(|c| c.has_topics && clusters.contains(&c.config.name)) {
+        for on in cx.clusters.iter().filter(|c| c.has_topics && clusters.contains(&c.config.name)) {
             let source = if on.config.name == *active { former.clone() } else { Some(active.clone()) };
             wanted.extend(source.map(|source| (on, source)));
         }
-        logs.mirroring.read(&wanted, &self.around.dialer, &self.around.tasks);
-    }
-
-    /// Stores the commits of all chains with a switch to a replica. Nothing else says how far a group without a synced commit has read the former
-    /// chains of a migrated topic.
-    pub(super) fn keep_former_commits(&mut self, at: usize, now: Now) {
-        let id = self.chains[at].id.clone();
-        let others = self
-            .chains
-            .iter_mut()
-            .filter(|of| of.is_replicated() && of.is_of(id.virtual_cluster()) && of.id != id);
-        others.for_each(|chain| chain.refresh_state(now));
+        logs.mirroring.read(&wanted, &cx.around.dialer, &cx.around.tasks);
     }
 
     /// Begins the report of what a switch to this cluster costs.
-    pub(super) fn report_switch(&mut self, at: usize, to: &str) {
-        let is_replicated = self.chains[at].is_replicated();
-        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+    pub(super) fn report_switch(&mut self, cx: &Context<'_>, to: &str) {
+        let is_replicated = self.is_replicated();
+        let Self { id, one_log: Some(logs), .. } = self else { return };
         if !is_replicated || logs.is_home(to) {
             return;
         }
-        let from = self.clusters.iter().find(|cluster| logs.is_home(&cluster.config.name));
-        if let (Some(from), Some(to)) =
-            (from, self.clusters.iter().find(|cluster| *cluster.config.name == *to))
+        let from = cx.clusters.iter().find(|cluster| logs.is_home(&cluster.config.name));
+        if let (Some(from), Some(to)) = (from, cx.clusters.iter().find(|cluster| *cluster.config.name == *to))
         {
             // The switch stores its logs meanwhile, so the answer usually comes before the first new record.
             let polled = to.poller.asker().poll();
-            logs.mirroring.report(id.name(), [from, to], polled, logs.uncopied.clone(), &self.around.tasks);
+            logs.mirroring.report(id.name(), [from, to], polled, logs.uncopied.clone(), &cx.around.tasks);
         }
     }
 
     /// Begins the report of a switch that the leader of a fleet has made. A new poll would count new records as copies.
-    fn report_followed_switch(&mut self, at: usize) {
-        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+    fn report_followed_switch(&mut self, cx: &Context<'_>) {
+        let Self { id, one_log: Some(logs), .. } = self else { return };
         let Some(left) = logs.mirroring.left.take() else { return };
-        let from = self.clusters.iter().find(|cluster| logs.id(&cluster.config.name) == Some(left));
-        if let Some(both) = from.zip(self.clusters.iter().find(|cluster| logs.is_home(&cluster.config.name)))
-        {
-            logs.mirroring.report(
-                id.name(),
-                both.into(),
-                async {},
-                logs.uncopied.clone(),
-                &self.around.tasks,
-            );
+        let from = cx.clusters.iter().find(|cluster| logs.id(&cluster.config.name) == Some(left));
+        if let Some(both) = from.zip(cx.clusters.iter().find(|cluster| logs.is_home(&cluster.config.name))) {
+            logs.mirroring.report(id.name(), both.into(), async {}, logs.uncopied.clone(), &cx.around.tasks);
         }
     }
+}
+
+/// Whether the active cluster is a replica. Migrated topics have logs before any switch.
+fn has_switched(logs: &ChainLogs) -> bool {
+    !logs.logs().is_empty() && logs.clusters().is_some_and(|all| all.newest() > 0)
+}
+
+fn leaders(clusters: [&ClusterMonitor; 2], dialer: &Dialer) -> [Leaders; 2] {
+    clusters.map(|cluster| Leaders::new(cluster.shared.topology.load(), dialer.of(&cluster.config.name)))
 }
 
 /// Waits until the target of a planned switch has the copies. Returns whether that was within `patience`.

@@ -3,20 +3,26 @@
 //! Clients wait meanwhile. Each read has a deadline, because traffic is more important than exact numbers: without them a log gets more room.
 
 use super::{
-    super::{chain::Chain, cluster::ClusterMonitor, events::Event, publish, reconciler::Reconciler},
+    super::{
+        chain::Chain,
+        chain_logs::{ChainLogs, SwitchedLogs},
+        cluster::ClusterMonitor,
+        context::Context,
+        effects::{Effect, Effects},
+        events::Event,
+        publish,
+    },
     members::can_switch,
     plan::{Plan, deleted, report_passed_over},
 };
-use crate::{
-    reconcile::chain_logs::{ChainLogs, SwitchedLogs},
-    tasks::catch_panic,
-};
+use crate::tasks::catch_panic;
 use pointsman_core::{
+    Now,
     failover::moves::{Kind, Move, Step},
     limits::{ENDS_WAIT, FENCE_WAIT, MANY_PARTITIONS},
     log::{ReplayStage, Rule},
 };
-use std::time::Duration;
+use std::{future::Future, time::Duration};
 use tokio::time::timeout;
 
 /// The leader of a fleet distrusts the end offsets of a cluster that it has not reached for so long: other instances may have used it since.
@@ -36,49 +42,47 @@ impl Chain {
             false => active.refresher.refresh(),
         }
     }
-}
 
-impl Reconciler {
     /// Opens the logs on the cluster that has just become active, if they are open on another one. Until that is stored, no cluster serves.
-    pub(in super::super) fn switch_logs(&mut self, at: usize) {
-        let now = self.around.clock.now();
-        let Chain { machine, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
-        let Some(active) = machine.active().cloned() else { return };
+    pub(in super::super) fn switch_logs(&mut self, cx: &Context<'_>) -> Effects {
+        let now = cx.now();
+        let Self { machine, one_log: Some(logs), .. } = self else { return Effects::NONE };
+        let Some(active) = machine.active().cloned() else { return Effects::NONE };
         logs.begin(&active);
         if logs.is_on(&active) {
             logs.interrupt();
-            self.note_term(at);
+            self.note_term(cx);
         } else if logs.moving.is_some_and(|of| of.kind() == Kind::Switch)
-            || can_switch(logs, &self.clusters, &active, now)
+            || can_switch(logs, cx.clusters, &active, now)
         {
             (logs.awaited_until, logs.moved_at) = (now + FENCE_WAIT, Some(now));
-            if !self.awaits_recovery(at) {
-                self.measure(at, self.generation);
+            if !self.awaits_recovery(cx) {
+                return self.measure(cx, cx.decisions.generation);
             }
         }
         // Otherwise `check_logs` does it as soon as enough is known.
+        Effects::NONE
     }
 
     /// Takes note of the present term of a chain: its connections serve readers also after it.
-    pub(in super::super) fn note_term(&mut self, at: usize) {
-        let chain = &mut self.chains[at];
-        let active = chain.machine.active();
-        let cluster = self.clusters.iter().find(|c| Some(&c.config.name) == active);
-        let term = cluster.map(|cluster| publish::term(chain, &cluster.shared));
-        if let (Some(logs), Some(term)) = (&mut chain.one_log, term) {
+    pub(in super::super) fn note_term(&mut self, cx: &Context<'_>) {
+        let active = self.machine.active();
+        let cluster = cx.clusters.iter().find(|c| Some(&c.config.name) == active);
+        let term = cluster.map(|cluster| publish::term(self, &cluster.shared));
+        if let (Some(logs), Some(term)) = (&mut self.one_log, term) {
             logs.serve(term);
         }
     }
 
     /// What is known now of a switch to this cluster.
-    pub(super) fn plan(&self, at: usize, to: &str, generation: u64) -> Option<Plan> {
-        let logs = self.chains[at].one_log.as_ref()?;
-        let mut plan = Plan::new(logs, &self.clusters, &self.chains[at], to, generation)?;
-        plan.switch.is_in_fleet = self.fleet.is_some();
+    pub(super) fn plan(&self, cx: &Context<'_>, to: &str, generation: u64) -> Option<Plan> {
+        let logs = self.one_log.as_ref()?;
+        let mut plan = Plan::new(logs, cx.clusters, self, to, generation)?;
+        plan.switch.is_in_fleet = cx.fleet.is_some();
         plan.switch.unprotected = logs.sync.members.unprotected().cloned().collect();
         plan.switch.copied = logs.copiers.wanted(plan.switch.topics.iter().flatten().map(|(topic, _)| topic));
         if plan.switch.from != plan.switch.to {
-            let accepted = self.chains[at].accepted_replay().filter(|replay| replay.to == plan.switch.to);
+            let accepted = self.accepted_replay().filter(|replay| replay.to == plan.switch.to);
             // After a failover amid a replay, its transactions still have to be aborted there.
             let begun = logs
                 .topics
@@ -93,41 +97,45 @@ impl Reconciler {
     }
 
     /// Makes the logs that come of a switch, in a task of its own: there may be many.
-    pub(in super::super) fn measure(&mut self, at: usize, generation: u64) {
-        let now = self.around.clock.now();
-        let Some(to) = &self.chains[at].machine.active().map(ToString::to_string) else { return };
-        self.exchange_logs();
-        self.report_switch(at, to);
-        self.keep_former_commits(at, now);
-        let elsewhere = self.in_use_elsewhere(at, to);
-        let chain = &self.chains[at];
-        let Some(logs) = &chain.one_log else { return };
-        let plan = self.plan(at, to, generation);
+    pub(in super::super) fn measure(&self, cx: &Context<'_>, generation: u64) -> Effects {
+        let now = cx.now();
+        let Some(to) = self.machine.active().cloned() else { return Effects::NONE };
+        Effects::of([Effect::ExchangeLogs]).then(move |chain, cx| {
+            chain.report_switch(cx, &to);
+            Effects::of([Effect::KeepFormerCommits(now)])
+                .then(move |chain, cx| chain.make_logs(cx, &to, generation, now))
+        })
+    }
+
+    fn make_logs(&mut self, cx: &Context<'_>, to: &str, generation: u64, now: Now) {
+        let elsewhere = self.in_use_elsewhere(cx, to);
+        let Some(logs) = &self.one_log else { return };
+        let plan = self.plan(cx, to, generation);
         let Some(Plan { mut switch, clusters, returned, gone, mut topics }) = plan else { return };
-        let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
-        let verdict = old.filter(|_| self.fleet.is_some()).map(|old| old.health.verdict());
+        let old = cx.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
+        let verdict = old.filter(|_| cx.fleet.is_some()).map(|old| old.health.verdict());
         // A new process or leader does not know whether the cluster has settled.
         let mut moving =
             logs.moving.unwrap_or_else(|| Move::new(Kind::Failover, Step::Fence, generation, now));
         moving.enter(Step::Measure, generation, now);
         let is_failover = moving.kind() == Kind::Failover && Rule::Continuity.holds();
-        switch.in_sync = chain.in_sync_since(to).filter(|_| is_failover).map(|_| chain.copy.clone());
-        if switch.in_sync.is_some() && !chain.copy.synchronous.unclean_failover && Rule::Waiting.holds() {
+        switch.in_sync = self.in_sync_since(to).filter(|_| is_failover).map(|_| self.copy.clone());
+        if switch.in_sync.is_some() && !self.copy.synchronous.unclean_failover && Rule::Waiting.holds() {
             switch.unprotected.iter().for_each(|topic| topics.set_waiting(topic, Some(switch.from)));
         }
         if is_failover {
             topics.set_had_unprotected(!switch.unprotected.is_empty());
         }
-        let stamping = self.sides(at).find(|side| side.id == switch.to && switch.to != switch.from);
+        let stamping = self.sides(cx).find(|side| side.id == switch.to && switch.to != switch.from);
         let stamping = stamping.map(|side| crate::replication::restore_append_time(side, &mut topics));
         let rescued = old.filter(|old| {
-            chain.outage.is_rescue && moving.kind() == Kind::Failover && old.health.verdict().quorum()
+            self.outage.is_rescue && moving.kind() == Kind::Failover && old.health.verdict().quorum()
         });
         let unavailable = rescued.map(|old| old.inspector.found.troubles().clone());
-        if moving.kind() == Kind::Switch && chain.synchronous_scope().is_some() {
-            topics.note_handover(chain.machine.term().saturating_sub(1));
+        if moving.kind() == Kind::Switch && self.synchronous_scope().is_some() {
+            topics.note_handover(self.machine.term().saturating_sub(1));
         }
-        let loss = chain.loss_words(chain.machine.active()).filter(|_| is_failover);
+        let loss = self.loss_words(self.machine.active()).filter(|_| is_failover);
         let settled = (moving.kind() != Kind::Failover).then(|| moving.quiet_since().is_some());
         let settled =
             settled.or(rescued.map(|_| true)).or(verdict.is_some_and(|own| own.quorum()).then_some(false));
@@ -135,19 +143,19 @@ impl Reconciler {
         let ends = old.zip(settled).map(|(old, is_exact)| {
             (old.poller.asker().final_ends(moving.quiet_since()), old.shared.ends.clone(), is_exact)
         });
-        let new = self.clusters.iter().find(|c| *c.config.name == **to && switch.returns_tables(logs.logs()));
+        let new = cx.clusters.iter().find(|c| *c.config.name == *to && switch.returns_tables(logs.logs()));
         let new_ends = new.map(|new| new.poller.asker().present_ends());
-        let target = self.clusters.iter().find(|c| *c.config.name == **to && switch.in_sync.is_some());
+        let target = cx.clusters.iter().find(|c| *c.config.name == *to && switch.in_sync.is_some());
         let (target, known) = (target.map(|new| new.shared.clone()), logs.topics.clone());
-        let (mut before, id) = (logs.logs().clone(), chain.id.clone());
+        let (mut before, id) = (logs.logs().clone(), self.id.clone());
         gone.iter().for_each(|topic| before.remove(topic));
-        let Some(logs) = &mut self.chains[at].one_log else { return };
+        let Some(logs) = &mut self.one_log else { return };
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
         // Another instance confirms the fence after this time, also with copies in flight.
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere);
         let prepared = logs.preparation.borrow().logs.clone();
-        self.spawn_measure(at, generation, async move {
+        self.spawn_measure(cx, generation, async move {
             let mut copied = std::pin::pin!(copied);
             // Late records in flight belong before the final ends.
             let closed = if switch.to == switch.from { None } else { Some(copied.as_mut().await) };
@@ -201,15 +209,16 @@ if let Some(stamping) = stamping { stamping.await; }
     /// the switch can still be cancelled.
     fn spawn_measure(
         &self,
-        at: usize,
+        cx: &Context<'_>,
         generation: u64,
         work: impl Future<Output = Result<SwitchedLogs, String>> + Send + 'static,
     ) {
-        let (chain, events, work) = (&self.chains[at], self.events.clone(), catch_panic(work));
-        let fence =
-            self.must_store(at).then(|| chain.fence_ticket.clone().unwrap_or_else(|| self.writer.ticket()));
-        let id = chain.id.clone();
-        self.around.tasks.spawn(async move {
+        let (events, work) = (cx.events.clone(), catch_panic(work));
+        let fence = self
+            .must_store(cx)
+            .then(|| self.fence_ticket.clone().unwrap_or_else(|| cx.decisions.writer.ticket()));
+        let id = self.id.clone();
+        cx.around.tasks.spawn(async move {
             let made = match work.await.unwrap_or_else(|| Err(PANICKED.into())) {
                 Ok(made) => made,
                 Err(why) => return events.send(Event::LogsFailed(id, generation, why)),

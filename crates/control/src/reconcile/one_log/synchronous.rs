@@ -1,6 +1,10 @@
 //! Chains with `replication: synchronous`: the inputs of their [machine](pointsman_core::log::synchronous::Membership), and its decisions.
 
-use super::super::{chain::Chain, reconciler::Reconciler};
+use super::super::{
+    chain::Chain,
+    context::{Context, Local},
+    effects::{Effect, Effects},
+};
 use crate::{
     clock::Clock,
     replication::{Copier, Vote},
@@ -15,7 +19,7 @@ use pointsman_core::{
     },
     observe::replication::{Protection, SyncStandby, not_covered},
 };
-use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 const DISAGREEMENT: &str = "the instances differ in their release, or in replication, copy or chain";
 const NO_QUORUM: &str = "it has no quorum";
@@ -181,105 +185,92 @@ impl Chain {
     fn may_change_set(&self) -> bool {
         self.serving().is_some_and(|active| self.machine.standing(active) != Standing::Lost)
     }
-}
 
-impl Reconciler {
     /// Takes what the copier of a term says about its standby.
-    pub(super) fn on_vote(&mut self, at: usize, term: u32, standby: ClusterId, vote: Vote) {
-        let (follows, chain) = (self.follows(), &self.chains[at]);
-        let agree =
-            self.agree_on_scope(chain) && self.others().all(|(_, report)| report.synchronous.is_some());
-        let scope = chain
+    pub(super) fn on_vote(&mut self, cx: &Context<'_>, term: u32, standby: ClusterId, vote: Vote) -> Effects {
+        let follows = cx.follows();
+        let agree = self.agree_on_scope(cx) && cx.others().all(|(_, report)| report.synchronous.is_some());
+        let scope = self
             .synchronous_scope()
-            .filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
-        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+            .filter(|_| !follows && self.may_change_set() && self.machine.term() == term);
+        let Self { id, one_log: Some(logs), .. } = self else { return Effects::NONE };
         let (journal, name, sync) = (logs.journal().filter(|_| follows), logs.name(standby), &mut logs.sync);
         let (input, reply) = match (vote, scope) {
             (Vote::Behind(why), _) => {
-                return match journal {
+                match journal {
                     Some(journal) => journal.note(Fact::Overdue(term, standby.0, why.into())),
                     None => drop(sync.behind.insert((standby, term), why)),
-                };
+                }
+                return Effects::NONE;
             }
-            (Vote::TopicsBehind(topics), _) => return self.on_topics_behind(at, (standby, term), topics),
+            (Vote::TopicsBehind(topics), _) => {
+                self.on_topics_behind(cx, (standby, term), topics);
+                return Effects::NONE;
+            }
             (Vote::Topics(topics, input, reply), Some(_)) => {
-                return self.include_topics(at, &topics, input, reply);
+                return self.include_topics(cx, &topics, input, reply);
             }
-            (Vote::Await(_), _) if !agree => return drop(sync.reasons.insert(standby, DISAGREEMENT.into())),
+            (Vote::Await(_), _) if !agree => {
+                sync.reasons.insert(standby, DISAGREEMENT.into());
+                return Effects::NONE;
+            }
             (Vote::Await(reply), Some(scope)) => (Input::Await { scope }, reply),
             (Vote::InSync(generation, reply), Some(_)) => {
                 (Input::CaughtUp { generation, now_ms: Clock::unix_ms() }, reply)
             }
-            _ => return,
+            _ => return Effects::NONE,
         };
-        let generation = self.generation + 1;
-        let Some(transition) = sync.members.step(standby, input, generation) else { return };
+        let generation = cx.decisions.generation + 1;
+        let Some(transition) = sync.members.step(standby, input, generation) else { return Effects::NONE };
         if transition == Transition::Joined {
             tracing::info!(virtual_cluster = id.name(), cluster = &*name, "the standby is in sync");
             sync.reasons.remove(&standby);
         }
-        self.decide();
-        if let Some(logs) = &mut self.chains[at].one_log {
-            logs.sync.confirming.push((generation, reply));
-        }
-    }
-
-    /// For the report of this instance.
-    pub(in super::super) fn transactional_topics(&self) -> BTreeSet<u32> {
-        self.chains
-            .iter()
-            .flat_map(|chain| &chain.one_log)
-            .flat_map(|logs| logs.sync.transactional.hashes())
-            .collect()
+        Effects::of([Effect::Decide]).then(move |chain, _| {
+            if let Some(logs) = &mut chain.one_log {
+                logs.sync.confirming.push((generation, reply));
+            }
+        })
     }
 
     /// In each round: lets standbys leave, and carries out what has been stored.
-    pub(super) fn check_in_sync(&mut self, at: usize) {
-        self.chains[at].note_out_of_sync();
-        if let Some(logs) = &self.chains[at].one_log {
-            self.others().for_each(|(_, report)| logs.sync.transactional.learn(&report.transactional));
+    pub(in super::super) fn check_in_sync(&mut self, cx: &Context<'_>) -> Effects {
+        self.note_out_of_sync();
+        if let Some(logs) = &self.one_log {
+            cx.others().for_each(|(_, report)| logs.sync.transactional.learn(&report.transactional));
         }
-        let can = self.chains[at].configured_scope().and_then(|_| self.can_have_journal(&self.chains[at]));
-        let Some(logs) = &mut self.chains[at].one_log else { return };
+        let can = self.configured_scope().and_then(|_| self.can_have_journal(cx));
+        let Some(logs) = &mut self.one_log else { return Effects::NONE };
         let has_changed = can.is_some_and(|can| std::mem::replace(&mut logs.sync.lacks_journal, !can) == can);
-        let has_left = logs.sync.members.note_stored(self.stored);
-        let mut confirming = take(&mut logs.sync.confirming);
-        for (generation, reply) in confirming.extract_if(.., |(generation, _)| self.is_confirmed(*generation))
-        {
-            let _ = reply.send(generation);
-        }
-        self.chains[at].one_log.iter_mut().for_each(|logs| logs.sync.confirming.append(&mut confirming));
-        if has_left || has_changed {
-            self.publish_next();
-        }
-        if !self.follows() && self.chains[at].may_change_set() {
-            self.except_topics(at);
-            for (standby, why) in self.take_behind(at) {
-                self.leave_set(at, standby, why);
-            }
-        }
+        let has_left = logs.sync.members.note_stored(cx.decisions.stored);
+        logs.sync.confirm(|generation| cx.is_confirmed(generation));
+        Effects::when(has_left || has_changed, [Effect::PublishNext]).then(Self::shrink_set)
     }
 
-    fn take_behind(&mut self, at: usize) -> Vec<(ClusterId, String)> {
-        let Chain { one_log: Some(logs), machine, .. } = &mut self.chains[at] else {
-            return Vec::new();
-        };
-        let reported =
-            take(&mut logs.sync.behind).into_iter().filter(|((_, term), _)| *term == machine.term());
-        let mut behind = Vec::from_iter(reported.map(|((standby, _), why)| (standby, why)));
-        let chain = &self.chains[at];
-        let Some(logs) = &chain.one_log else { return behind };
+    /// On the leader: takes the topics and then the standbys that are behind out of sync.
+    fn shrink_set(&mut self, cx: &Context<'_>) -> Effects {
+        if cx.follows() || !self.may_change_set() {
+            return Effects::NONE;
+        }
+        self.except_topics(cx).then(|chain, cx| {
+            Effects::NONE.then_each(chain.take_behind(cx), |chain, cx, (standby, why)| {
+                chain.leave_set(cx, standby, why)
+            })
+        })
+    }
+
+    fn take_behind(&mut self, cx: &Context<'_>) -> Vec<(ClusterId, String)> {
+        let Some(logs) = &mut self.one_log else { return Vec::new() };
+        let mut behind = logs.sync.take_reported(self.machine.term());
+        let Some(logs) = &self.one_log else { return behind };
         behind.extend(logs.sync.members.decision().standbys.keys().filter_map(|standby| {
             let why = match () {
-                () if chain.synchronous_scope() != Some(logs.sync.members.scope()) => {
+                () if self.synchronous_scope() != Some(logs.sync.members.scope()) => {
                     "the configuration has changed"
                 }
-                () if !self.agree_on_scope(chain) => DISAGREEMENT,
-                () if chain.machine.standing(&logs.name(*standby)) == Standing::Lost => NO_QUORUM,
-                () => match self
-                    .can_have_journal(chain)
-                    .filter(|can| *can != chain.has_synchronous_journal())?
-                {
+                () if !self.agree_on_scope(cx) => DISAGREEMENT,
+                () if self.machine.standing(&logs.name(*standby)) == Standing::Lost => NO_QUORUM,
+                () => match self.can_have_journal(cx).filter(|can| *can != self.has_synchronous_journal())? {
                     true => "it joins again with a journal",
                     false => "it joins again without a journal",
                 },
@@ -289,10 +280,10 @@ impl Reconciler {
         behind
     }
 
-    fn leave_set(&mut self, at: usize, standby: ClusterId, why: String) {
-        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
-        let input = Input::Behind { publishes_first: self.fleet.is_none() };
-        let transition = logs.sync.members.step(standby, input, self.generation + 1);
+    fn leave_set(&mut self, cx: &Context<'_>, standby: ClusterId, why: String) -> Effects {
+        let Self { id, one_log: Some(logs), .. } = self else { return Effects::NONE };
+        let input = Input::Behind { publishes_first: cx.fleet.is_none() };
+        let transition = logs.sync.members.step(standby, input, cx.decisions.generation + 1);
         if transition == Some(Transition::Left) {
             tracing::warn!(
                 virtual_cluster = id.name(),
@@ -302,40 +293,47 @@ impl Reconciler {
             logs.sync.left_ms = Some(Clock::unix_ms());
         }
         logs.sync.reasons.insert(standby, why);
-        if transition.is_some() {
-            self.amending.hurry(self.around.clock.now());
-            self.decide();
-        }
+        Effects::when(transition.is_some(), [Effect::Hurry(cx.now()), Effect::Decide])
     }
 
     /// Whether all instances that serve a chain have `copy.journal`.
-    pub(super) fn agree_on_journal(&self, chain: &Chain) -> bool {
-        let mut serving = self.others().filter(|(_, report)| report.chains.contains_key(chain.id.name()));
-        chain.wants_journal()
-            && serving.all(|(_, report)| report.journals.iter().any(|name| **name == *chain.id.name()))
+    pub(super) fn agree_on_journal(&self, cx: &Context<'_>) -> bool {
+        let mut serving = cx.others().filter(|(_, report)| report.chains.contains_key(self.id.name()));
+        self.wants_journal()
+            && serving.all(|(_, report)| report.journals.iter().any(|name| **name == *self.id.name()))
     }
 
     /// For all instances and standbys; `None`: that is not known yet.
-    fn can_have_journal(&self, chain: &Chain) -> Option<bool> {
-        let copiers = &chain.one_log.as_ref()?.copiers.running;
+    fn can_have_journal(&self, cx: &Context<'_>) -> Option<bool> {
+        let copiers = &self.one_log.as_ref()?.copiers.running;
         // One that has it does not lose its place for another's sake.
         let has_one = |copier: &Copier| {
-            chain.has_synchronous_journal()
+            self.has_synchronous_journal()
                 && copier.can_have_journal() != Some(false)
-                && chain.in_sync_since(&copier.clusters()[1].name).is_some()
+                && self.in_sync_since(&copier.clusters()[1].name).is_some()
         };
         let all = Vec::from_iter(copiers.iter().map(Copier::can_have_journal));
         match () {
-            () if !self.agree_on_journal(chain) => Some(false),
-            () if self.follows() || copiers.iter().any(has_one) => Some(true),
+            () if !self.agree_on_journal(cx) => Some(false),
+            () if cx.follows() || copiers.iter().any(has_one) => Some(true),
             () if all.contains(&Some(false)) => Some(false),
             () => all.into_iter().min()?,
         }
     }
 
-    fn agree_on_scope(&self, chain: &Chain) -> bool {
-        let (name, own) = (chain.id.name(), chain.configured_scope());
-        let mut serving = self.others().filter(|(_, report)| report.chains.contains_key(name));
+    fn agree_on_scope(&self, cx: &Context<'_>) -> bool {
+        let (name, own) = (self.id.name(), self.configured_scope());
+        let mut serving = cx.others().filter(|(_, report)| report.chains.contains_key(name));
         serving.all(|(_, report)| report.synchronous.as_ref().and_then(|all| all.get(name).copied()) == own)
     }
+}
+
+/// For the report of this instance.
+pub(in super::super) fn transactional_topics(local: &Local<'_>) -> BTreeSet<u32> {
+    local
+        .chains
+        .iter()
+        .flat_map(|chain| &chain.one_log)
+        .flat_map(|logs| logs.sync.transactional.hashes())
+        .collect()
 }

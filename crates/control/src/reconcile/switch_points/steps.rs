@@ -1,76 +1,71 @@
 //! What the reconcile loop does for switch points and drains.
 
-use super::super::{chain::Chain, events::Event, reconciler::Reconciler};
+use super::super::{chain::Chain, context::Context, effects::Effects, events::Event};
 use pointsman_core::{
     Now,
     failover::{Consumers, Input},
     fleet::Progress,
 };
 
-impl Reconciler {
+impl Chain {
     /// Freezes the end offsets of the cluster that becomes active, before any session can use it.
     pub(in super::super) fn set_switch_point(
         &mut self,
-        at: usize,
+        cx: &Context<'_>,
         cluster: &str,
         generation: u64,
         epoch_base: i32,
     ) {
-        let Some(shared) = self.cluster(cluster).map(|c| c.shared.clone()) else { return };
-        let Chain { handover, replication, .. } = &mut self.chains[at];
+        let Some(shared) = cx.monitor(cluster).map(|c| c.shared.clone()) else { return };
+        let Self { handover, replication, .. } = self;
         if replication.keeps_offsets() {
             return handover.replicated(&shared, generation);
         }
         if let Some(point) = handover.activated(&shared, generation, epoch_base) {
             let groups = handover.groups.clone();
-            self.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
+            cx.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
         }
     }
 
     /// Keeps what a drain needs of the cluster that producers are about to leave, if consumers stay there.
-    pub(in super::super) fn prepare_drain(&mut self, at: usize) {
-        let chain = &mut self.chains[at];
-        let Consumers::Stay { on, .. } = chain.machine.consumers() else { return };
-        if let Some(cluster) = self.clusters.iter().find(|c| c.config.name == on.cluster) {
-            chain.handover.stay(cluster.shared.clone());
+    pub(in super::super) fn prepare_drain(&mut self, cx: &Context<'_>) {
+        let Consumers::Stay { on, .. } = self.machine.consumers() else { return };
+        if let Some(cluster) = cx.clusters.iter().find(|c| c.config.name == on.cluster) {
+            self.handover.stay(cluster.shared.clone());
         }
     }
 
     /// Polls the end offsets of the cluster that consumers stay on once more: producers have left it, so its logs have ended.
-    pub(in super::super) fn begin_drain(&mut self, at: usize) {
-        let chain = &mut self.chains[at];
-        let Consumers::Stay { on, .. } = chain.machine.consumers() else { return };
-        chain.handover.begin_drain(self.around.clock.now());
-        if let Some(cluster) = self.clusters.iter().find(|c| c.config.name == on.cluster) {
+    pub(in super::super) fn begin_drain(&mut self, cx: &Context<'_>) {
+        let Consumers::Stay { on, .. } = self.machine.consumers() else { return };
+        self.handover.begin_drain(cx.now());
+        if let Some(cluster) = cx.clusters.iter().find(|c| c.config.name == on.cluster) {
             drop(cluster.poller.asker().poll());
         }
     }
 
     /// Checks how far consumers have read during a drain. There may be many groups, so a task of its own does it.
-    pub(in super::super) fn check_drain(&mut self, at: usize, now: Now) {
-        let Chain { machine, handover, id, .. } = &mut self.chains[at];
+    pub(in super::super) fn check_drain(&mut self, cx: &Context<'_>, now: Now) {
+        let Self { machine, handover, id, .. } = self;
         let (Consumers::Stay { on, leaving }, Some(_)) = (machine.consumers(), machine.active()) else {
             return;
         };
         let Some(check) = handover.check(on.since, leaving, now) else { return };
-        let (events, id, switch) = (self.events.clone(), id.clone(), machine.since());
+        let (events, id, switch) = (cx.events.clone(), id.clone(), machine.since());
         let check = move || events.send(Event::DrainChecked(id, switch, check()));
-        self.around.tasks.tracker.spawn_blocking(check);
+        cx.around.tasks.tracker.spawn_blocking(check);
     }
 
-    pub(in super::super) fn on_drain_checked(&mut self, at: usize, switch: u64, progress: Progress) {
-        self.chains[at].handover.checked(self.around.clock.now());
-        match &mut self.fleet {
-            Some(fleet) => fleet.chains[at].drain = Some((switch, progress)),
-            None => self.step_drain(at, switch, progress),
-        }
-    }
-
-    pub(in super::super) fn step_drain(&mut self, at: usize, switch: u64, progress: Progress) {
+    pub(in super::super) fn step_drain(
+        &mut self,
+        cx: &Context<'_>,
+        switch: u64,
+        progress: Progress,
+    ) -> Effects {
         match progress {
-            Progress::Behind => {}
-            Progress::Read => self.step(at, Input::Read { switch }),
-            Progress::Committed => self.step(at, Input::Committed { switch }),
+            Progress::Behind => Effects::NONE,
+            Progress::Read => self.step(cx, Input::Read { switch }),
+            Progress::Committed => self.step(cx, Input::Committed { switch }),
         }
     }
 }

@@ -242,6 +242,13 @@ impl Joined {
 }
 
 impl Link {
+    /// A link without tasks, which reaches nobody.
+    #[cfg(test)]
+    pub(crate) fn detached() -> Self {
+        let (batches, announced, journals, outbox, proposals, wake) = Default::default();
+        Self { batches, left: watch::channel(false).1, announced, journals, outbox, proposals, wake }
+    }
+
     /// Sets what the next round writes, and starts it if that is new.
     pub(crate) fn report(&self, report: Report, is_eligible: bool, roster: Option<RosterChange>) {
         let new = Outbox { report, is_eligible, roster };

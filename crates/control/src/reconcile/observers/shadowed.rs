@@ -1,6 +1,6 @@
 //! Topics that exist on the clusters of two chains of a mesh. The route decides which one clients see, and the status names the other.
 
-use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
+use super::super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use pointsman_core::{
     cluster::topology::Topology,
     log::migration::Placements,

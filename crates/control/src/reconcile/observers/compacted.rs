@@ -1,6 +1,6 @@
 //! The compacted topics of a chain, for the status.
 
-use super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
+use super::super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
 use crate::{clock::Clock, watch::replication::HEARTBEATS};
 use pointsman_core::{
     cluster::Cluster,

@@ -1,11 +1,11 @@
 //! The bounded tables of clusters and chains: how full they are, and a log message when one evicts entries.
 
-use super::{chain::Chain, cluster::ClusterMonitor, virtual_cluster::VirtualCluster};
+use super::super::{chain::Chain, cluster::ClusterMonitor, virtual_cluster::VirtualCluster};
 use pointsman_core::{Now, limits, observe::status::TableStatus, support::table::Usage};
 use std::{collections::HashMap, sync::Arc};
 
 /// A table and its owner.
-pub(super) struct Owned {
+pub(in super::super) struct Owned {
     /// `cluster`, `virtual_cluster` or `chain`.
     of: &'static str,
     name: Arc<str>,
@@ -13,7 +13,7 @@ pub(super) struct Owned {
 }
 
 /// The present tables.
-pub(super) fn all(
+pub(in super::super) fn all(
     clusters: &[ClusterMonitor],
     virtual_clusters: &[VirtualCluster],
     chains: &[Chain],
@@ -43,7 +43,7 @@ pub(super) fn all(
 }
 
 impl Owned {
-    pub(super) fn status(&self) -> TableStatus {
+    pub(in super::super) fn status(&self) -> TableStatus {
         let Self { of, name, usage } = self;
         TableStatus {
             table: usage.kind.word(),
@@ -59,7 +59,7 @@ impl Owned {
 
 /// The evictions that have been logged.
 #[derive(Debug, Default)]
-pub(super) struct EvictionLog {
+pub(in super::super) struct EvictionLog {
     next: Now,
     /// Number of evictions by kind of owner, its name, and table.
     evicted: HashMap<(&'static str, Arc<str>, &'static str), u64>,
@@ -67,7 +67,7 @@ pub(super) struct EvictionLog {
 
 impl EvictionLog {
     /// Logs new evictions, once per interval.
-    pub(super) fn update(&mut self, now: Now, tables: impl Iterator<Item = Owned>) {
+    pub(in super::super) fn update(&mut self, now: Now, tables: impl Iterator<Item = Owned>) {
         if now < self.next {
             return;
         }

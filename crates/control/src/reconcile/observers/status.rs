@@ -1,16 +1,18 @@
 //! The status for `GET /v1/status`.
 
 use super::{
-    chain::Chain,
-    cluster::ClusterMonitor,
+    super::{
+        chain::Chain,
+        cluster::ClusterMonitor,
+        comparison::{Differences, Served, Topologies},
+        passthrough::broker_of,
+        publish,
+        reconciler::Reconciler,
+        virtual_cluster::VirtualCluster,
+    },
     compacted::{self, Compacted},
-    comparison::{Differences, Served, Topologies},
-    passthrough::broker_of,
-    publish,
-    reconciler::Reconciler,
     shadowed::Shadows,
     tables,
-    virtual_cluster::VirtualCluster,
 };
 use crate::{
     access::certificates, clock::Clock, readiness::verdict::Evidence, replication::standby::Standby,
@@ -40,7 +42,7 @@ use std::sync::Arc;
 const LISTED: usize = 100;
 
 /// The part of the status that is found quickly. [`finish`](Self::finish) adds the rest, outside of the reconcile loop.
-pub(super) struct Draft {
+pub(in super::super) struct Draft {
     status: Status,
     /// One for each virtual cluster.
     rest: Vec<Rest>,
@@ -68,17 +70,17 @@ struct ChainRest {
 }
 
 impl Draft {
-    pub(super) fn new(reconciler: &Reconciler) -> Self {
-        let now = reconciler.around.clock.now();
+    pub(in super::super) fn new(reconciler: &Reconciler, evidence: Evidence) -> Self {
+        let now = evidence.now;
         let homes = || reconciler.virtual_clusters.iter().filter_map(|v| Some((v, reconciler.home(v)?)));
         let status = Status {
             version: env!("CARGO_PKG_VERSION"),
-            generation: reconciler.generation,
+            generation: reconciler.decisions.generation,
             uptime_s: now.as_secs_f64(),
             state_write_failures: reconciler
                 .fleet
                 .as_ref()
-                .map_or_else(|| reconciler.writer.failures(), |f| f.figures.write_failures),
+                .map_or_else(|| reconciler.decisions.writer.failures(), |f| f.figures.write_failures),
             fleet: reconciler.fleet.as_ref().map(|fleet| fleet.status()),
             clusters: reconciler.clusters.iter().map(|c| cluster(c, reconciler, now)).collect(),
             virtual_clusters: homes().map(|(v, home)| virtual_cluster(v, home, reconciler)).collect(),
@@ -89,15 +91,10 @@ impl Draft {
             readiness: Default::default(),
         };
         let rest = homes().map(|(v, home)| Rest::of(v, home, reconciler)).collect();
-        Self {
-            status,
-            rest,
-            certificates: certificates::sources(&reconciler.config),
-            evidence: reconciler.readiness_evidence(now),
-        }
+        Self { status, rest, certificates: certificates::sources(&reconciler.config), evidence }
     }
 
-    pub(super) fn finish(mut self) -> Status {
+    pub(in super::super) fn finish(mut self) -> Status {
         for (virtual_cluster, rest) in self.status.virtual_clusters.iter_mut().zip(self.rest) {
             let further = virtual_cluster.further_chains.iter_mut().map(|further| &mut further.status);
             for (chain, rest) in std::iter::once(&mut virtual_cluster.home).chain(further).zip(rest.chains) {
@@ -138,7 +135,7 @@ impl ChainRest {
             topologies: members.map(|c| (c.config.name.clone(), c.shared.topology.load())).collect(),
             differences: chain.differences.clone(),
             compacted: Compacted::of(chain, reconciler),
-            served: reconciler.served_by(chain),
+            served: chain.served_by(&reconciler.context_of(chain)),
             standbys: chain.copied_standbys(),
         }
     }
@@ -308,7 +305,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
             checkpoints: logs.mirroring.checkpoints(),
             after_switch: logs.mirroring.after_switch(chain.machine.active()),
             copy_faults: logs.copies.faults(),
-            switch_fault: reconciler.switch_fault(chain),
+            switch_fault: chain.switch_fault(&reconciler.context_of(chain)),
         }),
         groups_seen: chain.handover.groups.len(),
         absent_groups: chain.handover.absent_groups(),
