@@ -8,6 +8,7 @@ mod imports;
 mod layers;
 mod layout;
 mod names;
+mod owners;
 mod rust;
 
 pub(crate) use rust::is_test_file;
@@ -56,6 +57,7 @@ fn faults(root: &Path, files: &[File]) -> Faults {
     }
     faults.extend(circles::check(files));
     faults.extend(layers::check(files));
+    faults.extend(owners::check(files));
     faults.extend(docs::check(root, files));
     faults
 }
