@@ -20,7 +20,7 @@ const LONG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Each switch replaces the copiers, so only a replay adds transactions later.
 pub(super) fn start(link: &Arc<Link>) {
-    let lists = link.view().interrupted;
+    let lists = link.view().interrupted.clone();
     let own = lists.iter().filter(|list| list.cluster == link.target.cluster.name);
     spawn(link, &link.target, own.flat_map(|list| list.transactions.iter().cloned()));
     let [begun, accepted] =
@@ -50,7 +50,7 @@ fn spawn(link: &Arc<Link>, side: &Side, all: impl Iterator<Item = InterruptedTra
 /// `due`: each transaction with the time of its next attempt.
 async fn run(link: Arc<Link>, side: Side, mut due: Vec<(InterruptedTransaction, Now)>) {
     let (mut views, mut brokers) = (link.around.view.clone(), Brokers::new(&side));
-    let is_able = |view: &View| view.share.leads && view.up.contains(&side.id);
+    let is_able = |view: &Arc<View>| view.share.leads && view.up.contains(&side.id);
     while !due.is_empty() && views.wait_for(is_able).await.is_ok() {
         let now = link.now();
         for (open, _) in Vec::from_iter(due.extract_if(.., |(_, at)| *at <= now)) {

@@ -115,8 +115,7 @@ impl Follower {
             let mut due = self.due(&view, is_awaited).await;
             due.extend(owed.iter().map(|group| Box::from(&**group)));
             for group in due {
-                let (is_up, owed) =
-                    (link.around.view.borrow().up.contains(&link.source.id), owed.get(&*group));
+                let (is_up, owed) = (link.view().up.contains(&link.source.id), owed.get(&*group));
                 if is_up
                     && self.turn(group, &mut news).await
                     && let Some(group) = owed
@@ -167,7 +166,7 @@ impl Follower {
     }
 
     async fn list(&mut self, copies: usize) {
-        let (link, published) = (self.link.clone(), self.link.view().published);
+        let (link, published) = (self.link.clone(), self.link.view().published.clone());
         let copied = published.logs.iter().filter(|(topic, logs)| {
             !published.logs.has_left(topic) && logs.iter().all(|log| has_copy(log, link.target.id))
         });
@@ -212,7 +211,7 @@ impl Follower {
 
     /// The topics for which the active cluster now has all that the standby knew.
     fn settled(&mut self) -> Vec<Arc<str>> {
-        let published = self.link.view().published;
+        let published = self.link.view().published.clone();
         self.pass.unsettled.retain(|topic| !published.is_settled(topic, self.link.target.id));
         if !self.pass.listed.is_empty() || self.groups.values().any(|group| group.unsettled.is_none()) {
             return Vec::new();
@@ -242,7 +241,7 @@ impl Follower {
     }
 
     fn copied_partitions(&self) -> usize {
-        let logs = self.link.view().logs;
+        let logs = self.link.view().logs.clone();
         logs.iter().flat_map(|(_, logs)| logs.iter()).filter(|log| has_copy(log, self.link.target.id)).count()
     }
 }

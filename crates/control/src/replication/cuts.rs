@@ -91,7 +91,7 @@ pub(super) async fn exclude_at(
 
 /// Whether the active cluster has the topic that its log refers to.
 fn is_watched(link: &Link, topic: &str) -> bool {
-    let id = link.around.view.borrow().topics.id(link.source.id, topic);
+    let id = link.view().topics.id(link.source.id, topic);
     link.source.topic_id(topic) == Some(id) && Rule::Cut.holds()
 }
 
@@ -101,7 +101,7 @@ fn checked_epoch(partition: &Partition, log: &log::Log) -> Option<i32> {
 
 /// By leader. A polled end shows a cut before the metadata do.
 fn unchecked(link: &Link) -> BTreeMap<i32, Vec<Unchecked>> {
-    let (logs, ends) = (link.view().logs, link.source.cluster.ends.all());
+    let (logs, ends) = (link.view().logs.clone(), link.source.cluster.ends.all());
     let (topology, mut due) = (link.source.cluster.topology.load(), BTreeMap::<i32, Vec<Unchecked>>::new());
     for (topic, logs) in
         logs.iter().filter(|(topic, logs)| logs.iter().any(log::Log::can_be_cut) && is_watched(link, topic))

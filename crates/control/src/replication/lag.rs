@@ -264,7 +264,8 @@ fn first_behind(link: &Link, tails: &ReplayedTails) -> Option<String> {
 fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
     let (now, mut before, mut topics, mut is_ready) =
         (link.now(), std::mem::take(marks), Vec::new(), link.is_up());
-    let (source, logs, plain) = (&link.source.cluster.ends, link.view().logs, log::Log::new(link.source.id));
+    let (source, logs, plain) =
+        (&link.source.cluster.ends, link.view().logs.clone(), log::Log::new(link.source.id));
     // The journal is locked before the partitions.
     let (unstable, journal_bytes, journal_error) =
         (link.unstable_in_journal(), link.journal.read(|journal| journal.bytes), link.journal.error());
@@ -344,8 +345,7 @@ impl Standing {
             Owner::Lane => true,
             // That instance tells the others when its check fails, and the leader then takes the partition.
             Owner::Peer => {
-                offset.is_some()
-                    && (common.now >= partition.taken_until || link.around.view.borrow().share.leads)
+                offset.is_some() && (common.now >= partition.taken_until || link.view().share.leads)
             }
             Owner::Survey | Owner::Late | Owner::Audit | Owner::Replay => {
                 partition.cursor.is_some() && partition.fault.is_none()

@@ -207,8 +207,7 @@ impl Lane {
         let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
         if !self.is_awaited() {
             // One instance copies all topics with transactions, so they have the rate of all.
-            let shares =
-                if self.kind.is_transactional { self.link.around.view.borrow().share.instances() } else { 1 };
+            let shares = if self.kind.is_transactional { self.link.view().share.instances() } else { 1 };
             self.link.pace(bytes / usize::try_from(shares).unwrap_or(1)).await;
             self.check();
         }
@@ -356,7 +355,7 @@ impl Lane {
         let (link, holder) = (&self.link, &self.source.side);
         let own = link.around.transactional.revision() + link.urgent_checks.load(Ordering::Relaxed);
         let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
-        let published = Arc::downgrade(&link.around.view.borrow().published);
+        let published = Arc::downgrade(&link.view().published);
         let is_same = revisions == self.checked.0 && published.ptr_eq(&self.published);
         self.published = published;
         if is_same && link.now() < self.checked.1 && holder.id == link.source.id {

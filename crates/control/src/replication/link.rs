@@ -76,8 +76,8 @@ type LookUp = dyn Fn(&[Arc<str>]) + Send + Sync;
 
 /// What a copier gets from its chain.
 pub(crate) struct Around {
-    /// Never call the link while this is borrowed: a second borrow behind a waiting sender blocks both for ever.
-    pub(crate) view: watch::Receiver<View>,
+    /// Read it with [`Link::view`], which keeps no lock: a second borrow behind a waiting sender blocks both for ever.
+    pub(crate) view: watch::Receiver<Arc<View>>,
     pub(crate) ask: Box<dyn Fn(Request) + Send + Sync>,
     /// False for good once the permit of this instance has had a gap.
     pub(crate) has_permit: Box<dyn Fn() -> bool + Send + Sync>,
@@ -275,12 +275,12 @@ impl Link {
         self.around.clock.now()
     }
 
-    pub(super) fn view(&self) -> View {
+    pub(super) fn view(&self) -> Arc<View> {
         self.around.view.borrow().clone()
     }
 
     pub(super) fn has_current_marks(&self) -> bool {
-        self.around.view.borrow().marks(self.target.id).map(Arc::as_ptr)
+        self.view().marks(self.target.id).map(Arc::as_ptr)
             == self.synchronous.as_ref().map(|of| Arc::as_ptr(&of.1))
     }
 
@@ -297,7 +297,7 @@ impl Link {
 
     /// `copy.synchronous.timeout`.
     pub(super) fn timeout(&self) -> Duration {
-        self.around.view.borrow().copy.synchronous.timeout
+        self.view().copy.synchronous.timeout
     }
 
     /// It has no effect on an asynchronous chain.
@@ -308,17 +308,12 @@ impl Link {
     }
 
     pub(super) fn is_in_sync(&self) -> bool {
-        self.around
-            .view
-            .borrow()
-            .synchronous
-            .as_ref()
-            .is_some_and(|present| present.in_sync.contains(&self.target.id))
+        self.view().synchronous.as_ref().is_some_and(|present| present.in_sync.contains(&self.target.id))
     }
 
     /// Whether answers wait for the standby.
     pub(super) fn is_awaited(&self) -> bool {
-        self.around.view.borrow().synchronous.as_ref().is_some_and(|of| of.awaited.contains(&self.target.id))
+        self.view().synchronous.as_ref().is_some_and(|of| of.awaited.contains(&self.target.id))
     }
 
     /// The open place of a partition, if a failover would serve the copy.
@@ -337,22 +332,16 @@ impl Link {
 
     /// Whether both clusters answer.
     pub(super) fn is_up(&self) -> bool {
-        [self.source.id, self.target.id].iter().all(|id| self.around.view.borrow().up.contains(id))
+        [self.source.id, self.target.id].iter().all(|id| self.view().up.contains(id))
     }
 
     pub(super) fn log(&self, (topic, index): &Log) -> log::Log {
-        self.around
-            .view
-            .borrow()
-            .logs
-            .get(topic, *index)
-            .cloned()
-            .unwrap_or_else(|| log::Log::new(self.source.id))
+        self.view().logs.get(topic, *index).cloned().unwrap_or_else(|| log::Log::new(self.source.id))
     }
 
     /// A cluster of the chain.
     pub(super) fn side(&self, id: ClusterId) -> Result<Side, Fault> {
-        let found = self.around.view.borrow().sides.iter().find(|of| of.id == id).cloned();
+        let found = self.view().sides.iter().find(|of| of.id == id).cloned();
         found.ok_or_else(|| Fault::Transient("a cluster has left the chain".into()))
     }
 
@@ -376,12 +365,8 @@ impl Link {
     pub(super) fn topic_ids(&self, topic: &str) -> Option<[uuid::Uuid; 2]> {
         let id = |side: &Side| {
             let topology = side.cluster.topology.load();
-            let is_replaced = self.around.view.borrow().topics.is_replaced(side.id, topic, &topology);
-            topology
-                .topics
-                .get(topic)
-                .filter(|_| !is_replaced)
-                .map(|of| self.around.view.borrow().topics.identity(of))
+            let is_replaced = self.view().topics.is_replaced(side.id, topic, &topology);
+            topology.topics.get(topic).filter(|_| !is_replaced).map(|of| self.view().topics.identity(of))
         };
         Some([id(&self.source)?, id(&self.target)?])
     }
@@ -499,7 +484,7 @@ impl Link {
 
     /// This instance's part of the bytes per second.
     pub(super) fn rate(&self) -> Option<u64> {
-        let view = self.around.view.borrow();
+        let view = self.view();
         view.rate.map(|rate| rate.get().div_ceil(view.share.instances()))
     }
 
@@ -521,7 +506,7 @@ impl Link {
                         .iter()
                         .for_each(|side| (side.look_up)(std::slice::from_ref(topic)));
                     let pause = LONGEST_RETRY.min(RETRY * (1 << of.failures.min(8)));
-                    if pause == LONGEST_RETRY && !self.around.view.borrow().share.leads {
+                    if pause == LONGEST_RETRY && !self.view().share.leads {
                         // The leader must not take this copy for checked.
                         self.tell_fleet(log, None);
                     }

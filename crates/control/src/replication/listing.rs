@@ -27,7 +27,7 @@ pub(super) async fn caught_up(
     };
     let (listed, ()) =
         tokio::try_join!(Box::pin(listed), Box::pin(lag::caught_up(link.clone(), patience, tails)))?;
-    let wants = link.view().wants;
+    let wants = link.view().wants.clone();
     let is_new = |topic: &Topic| {
         known.topics.get(&topic.name).is_none_or(|known| known.partitions.len() < topic.partitions.len())
     };

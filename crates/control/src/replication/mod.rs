@@ -127,7 +127,7 @@ impl Copier {
         (self.0.around.has_permit)()
             && !self.0.writes.is_closed()
             && self.0.has_current_marks()
-            && self.0.has_manifests == self.0.around.view.borrow().has_manifests
+            && self.0.has_manifests == self.0.view().has_manifests
             && self.0.restart_at.get().is_none_or(|at| self.0.now() < *at)
             && self
                 .clusters()
@@ -261,7 +261,7 @@ impl Copier {
         async move {
             let Self(link) = &self;
             // A standby that answers wait for gets as much time as for any answer.
-            let awaited = link.view().synchronous.filter(|_| link.is_awaited());
+            let awaited = link.view().synchronous.clone().filter(|_| link.is_awaited());
             let patience = awaited.map(|of| of.copy.synchronous.timeout.max(ENDS_WAIT));
             let is_answered = self.await_writes(patience.unwrap_or(ENDS_WAIT)).await;
             let mut ends = timeout(ENDS_WAIT, ends::read(link, elsewhere)).await.unwrap_or_default();

@@ -102,7 +102,7 @@ impl Topics {
             let (side, mut admin) = self.target.controller().await?;
             return side.ask(admin.grow(topic, wanted, false)).await;
         }
-        let stored = self.link.view().topics;
+        let stored = self.link.view().topics.clone();
         if stored.orphaned_by(topic) == Some(self.target.side.id) {
             return Err(Fault::Lasting(format!(
                 "the topic was deleted on {}: delete it through Pointsman, or create it there to keep it",
@@ -150,7 +150,7 @@ impl Topics {
     }
 
     async fn compare(&mut self, topics: &[(Arc<str>, Reach)], pass: &mut Pass) {
-        let stored = self.link.view().topics;
+        let stored = self.link.view().topics.clone();
         let all = Vec::from_iter(topics.iter().map(|(topic, _)| topic.clone()));
         let copies = Vec::from_iter(
             topics.iter().filter(|(_, reach)| *reach == Reach::Both).map(|(topic, _)| topic.clone()),
@@ -294,7 +294,7 @@ impl Settings {
 }
 
 fn has_places(link: &Link, topic: &str) -> bool {
-    let view = link.around.view.borrow();
+    let view = link.view();
     view.logs.of(topic).unwrap_or_default().iter().any(|log| log.places(link.target.id).is_some())
 }
 

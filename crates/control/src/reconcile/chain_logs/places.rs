@@ -29,7 +29,7 @@ use tokio_util::task::TaskTracker;
 pub(crate) struct Copiers {
     pub(crate) running: Vec<Copier>,
     /// `None`: nothing is copied.
-    pub(crate) views: Option<watch::Sender<View>>,
+    pub(crate) views: Option<watch::Sender<Arc<View>>>,
     pub(crate) delivering: Arc<Mutex<()>>,
     pub(crate) discarded: watch::Sender<Vec<Discarded>>,
     /// A copier waits for a switch in place, to deliver late records of compacted topics.
@@ -72,7 +72,7 @@ impl Copiers {
 
     /// Gives the copiers a new view, and returns its active cluster. `None` ends them.
     pub(crate) fn show(&mut self, view: Option<View>) -> Option<ClusterId> {
-        let Some(view) = view else {
+        let Some(view) = view.map(Arc::new) else {
             (self.views, self.running, self.storing) = (None, Vec::new(), Vec::new());
             return None;
         };

@@ -116,7 +116,7 @@ impl<'a> AccessCopier<'a> {
 
 fn is_due(link: &Link) -> bool {
     link.is_up() && {
-        let view = link.around.view.borrow();
+        let view = link.view();
         view.copy.access && view.share.leads
     }
 }

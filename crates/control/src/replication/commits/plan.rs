@@ -24,7 +24,7 @@ pub(in crate::replication) struct Plan<'a> {
 
 impl<'a> Plan<'a> {
     pub(in crate::replication) fn new(link: &'a Link, group: &'a str) -> Self {
-        let published = link.around.view.borrow().published.clone();
+        let published = link.view().published.clone();
         Self { link, group, corrections: published.topics.corrections(group), published }
     }
 

@@ -116,7 +116,7 @@ pub(super) fn translated(
     found: &ByGroup<Commits>,
     are_originals: bool,
 ) -> ByGroup<Commits> {
-    let (published, mut all) = (link.view().published, ByGroup::<Commits>::new());
+    let (published, mut all) = (link.view().published.clone(), ByGroup::<Commits>::new());
     for (group, offsets) in offsets {
         for sent @ (log, ..) in offsets.iter().filter(|(log, ..)| link.watches(&log.0) && exists(link, log)) {
             let stamp = found.get(group).and_then(|found| entry(found.get(log)?.clone())?.0.stamp);

@@ -75,7 +75,7 @@ pub(super) async fn run(link: &Arc<Link>) -> Result<(), Fault> {
 }
 
 pub(super) fn may_write(link: &Link) -> bool {
-    link.is_up() && link.around.view.borrow().share.has_commits()
+    link.is_up() && link.view().share.has_commits()
 }
 
 impl Writer {
@@ -448,6 +448,6 @@ fn is_gone(link: &Link, log @ (topic, index): &Log, tail: &Tail) -> bool {
     let is_other =
         link.topic_ids(topic).is_some_and(|ids| ids != tail.ids()) || !tail.is_of(link.log(log).open());
     let is_excepted = link.is_excepted(topic);
-    let view = link.around.view.borrow();
+    let view = link.view();
     is_other || is_excepted || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
 }

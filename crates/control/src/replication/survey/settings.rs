@@ -27,7 +27,7 @@ impl Survey {
                 });
             }
         }
-        let wants = link.view().wants;
+        let wants = link.view().wants.clone();
         self.unconfigured.clear();
         self.compare(topics.into_iter().filter(|(topic, _)| wants(topic)).collect()).await;
     }

@@ -89,8 +89,7 @@ async fn read_ends(
     }
     found.sort_unstable();
     let needs = found.into_iter().filter_map(|(at, end)| {
-        let of =
-            (logs[at].clone(), link.around.view.borrow().topics.identity(topology.topics.get(&logs[at].0)?));
+        let of = (logs[at].clone(), link.view().topics.identity(topology.topics.get(&logs[at].0)?));
         Some(Need { number: link.log(&of.0).open().number(end), of, is_write: true })
     });
     let needs = Vec::from_iter(needs.filter(|need| marks.copied(&need.of) < need.number));

@@ -23,17 +23,12 @@ const TRIAL: Duration = Duration::from_secs(3);
 impl Link {
     /// Whether answers about a synchronous topic leave without the standby.
     pub(in crate::replication) fn is_excepted(&self, topic: &str) -> bool {
-        self.around.view.borrow().synchronous.as_ref().is_some_and(|present| present.is_excepted(topic))
+        self.view().synchronous.as_ref().is_some_and(|present| present.is_excepted(topic))
     }
 
     /// Whether they do, or have done since it last caught up.
     pub(in crate::replication) fn is_unprotected(&self, topic: &str) -> bool {
-        self.around
-            .view
-            .borrow()
-            .synchronous
-            .as_ref()
-            .is_some_and(|present| present.unprotected.contains_key(topic))
+        self.view().synchronous.as_ref().is_some_and(|present| present.unprotected.contains_key(topic))
     }
 
     /// Whether a topic is synchronous, and not excepted.

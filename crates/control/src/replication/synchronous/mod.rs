@@ -84,7 +84,7 @@ impl Standby {
     }
 
     fn present(&self) -> Arc<Synchronous> {
-        self.link.around.view.borrow().synchronous.as_ref().unwrap_or(&self.first).clone()
+        self.link.view().synchronous.as_ref().unwrap_or(&self.first).clone()
     }
 
     fn timeout(&self) -> Duration {
@@ -117,7 +117,7 @@ impl Standby {
 
     /// Whether its topic is still the same, and on this chain.
     fn is_current(&self, ((topic, _), id): &PartitionId) -> bool {
-        let view = self.link.around.view.borrow();
+        let view = self.link.view();
         self.link
             .source
             .cluster
@@ -135,7 +135,7 @@ impl Standby {
 
     /// For a wait that unavailable partitions of the active cluster can cause too.
     fn vote_overdue(&self, vote: Vote) {
-        if !self.link.around.view.borrow().expects_rescue {
+        if !self.link.view().expects_rescue {
             self.vote(vote);
         }
     }

@@ -90,7 +90,7 @@ pub(super) fn copied(link: &Link, log: &Log) -> Option<i64> {
 
 /// Whether a partition has no copy that a tail could continue, and will not have one in a moment.
 pub(super) fn is_exempt(link: &Link, log: &Log) -> bool {
-    let is_wanted = link.around.view.borrow().has_settings_copied(&log.0);
+    let is_wanted = link.view().has_settings_copied(&log.0);
     let stage = link.log(log).places(link.target.id).map_or(Stage::Absent, Places::stage);
     let is_listed = link.source.cluster.topology.load().topics.contains_key(&log.0);
     let partitions = link.partitions();
