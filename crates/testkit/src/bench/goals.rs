@@ -35,7 +35,7 @@ use Limit::{AtLeast, AtMost};
 use Subject::{Direct, Envoy, Nginx, Passthrough, Pointsman, Splice};
 use Workload::{Fetch, Half, Idle, Produce, ProduceLarge, Small};
 
-const GOALS: [Goal; 24] = [
+const GOALS: [Goal; 23] = [
     goal("CPU per GB, produce, × best TCP proxy", AtMost(0.75), |r| r.to_best(Pointsman, Produce)),
     goal("CPU per GB, produce, × splice loop", AtMost(1.25), |r| {
         r.ratio(Pointsman, Produce, PER_GB, Splice)
