@@ -281,6 +281,9 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
+            partition.longest_copy = partition.longest_copy.max(standing.copied);
+            // A copy that has begun anew needs a stored place for each span.
+            let lacks_spans = standing.copied < partition.longest_copy.min(log.open().first);
             let journaled = unstable.get(key).filter(|numbers| numbers.start == standing.copied);
             let journaled = journaled.map_or(0, |numbers| standing.missing.min(numbers.end - numbers.start));
             (standing.copied, standing.missing) = (standing.copied + journaled, standing.missing - journaled);
@@ -292,9 +295,10 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
             partition.memory.lag = own.lag(&standing, now);
             // A short copy is whole from its start, and the records that it lacks may be old.
             let was_empty = std::mem::replace(&mut partition.was_empty, standing.records == 0);
-            let lacks_all = !was_empty && standing.missing > 0 && standing.missing == standing.records;
+            let lacks_history =
+                standing.missing > 0 && (lacks_spans || (!was_empty && standing.missing == standing.records));
             standing.evidence.lag =
-                partition.memory.lag.max(if lacks_all { COPY_READY_LAG } else { Duration::ZERO });
+                partition.memory.lag.max(if lacks_history { COPY_READY_LAG } else { Duration::ZERO });
             is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();
             standing.add_to(&mut topic, || {
                 common.reason(partition).map(|why| format!("partition {index}: {why}"))

@@ -36,6 +36,8 @@ pub(super) struct Partition {
     pub(super) peers_stop: Option<String>,
     /// Its log was empty at the last measurement.
     pub(super) was_empty: bool,
+    /// The highest number at which a measurement has found its copy to end.
+    pub(super) longest_copy: i64,
     /// The standby's first offset at the last measurement, and since when it has been that.
     pub(super) seen_start: (i64, Now),
     pub(super) uncut: Option<Uncut>,
