@@ -6,6 +6,7 @@ use pointsman_testkit::{
     etcd::etcd_or_skip,
     fleet::{host, state},
 };
+use pointsman_wire::Struct;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -75,7 +76,8 @@ fn a_failback_waits_until_the_direct_clients_have_left() {
         assert_eq!(chain(&world)["active"], "secondary");
         (Instant::now() > after_hold).then_some(()).ok_or_else(String::new)
     });
-    world.direct[SECONDARY].call(LEAVE_GROUP, &member);
+    let leave = Struct::new().with("GroupId", "billing").with("MemberId", member.str("MemberId"));
+    world.direct[SECONDARY].call(LEAVE_GROUP, &leave);
     world.until_active(PRIMARY);
 }
 

@@ -142,7 +142,7 @@ fn originals_are_kept_if_retention_returns_during_the_copy() {
     let world = with_fillers();
 
     let error = disturbed(&world, (ORDERS, CLEAN), |_| {
-        world.direct[SECONDARY].set(ORDERS.0, "retention.ms", "86400000")
+        world.direct[SECONDARY].set(ORDERS.0, "retention.ms", "86400000");
     });
 
     assert!(error.contains("retention.ms was changed"), "{error}");
@@ -191,11 +191,17 @@ fn with_table() -> World {
     world
 }
 
+/// Somebody turns compaction on again, and the cleaner runs at once.
+fn compact(world: &World) {
+    world.direct[SECONDARY].set(TABLE.0, "cleanup.policy", "compact");
+    world.clusters[SECONDARY].clean(i64::MAX / 2, 0);
+}
+
 #[test]
 fn a_compacted_copy_is_refused() {
     let world = with_table();
 
-    let error = disturbed(&world, (TABLE, CLEAN_TABLE), |_| world.clusters[SECONDARY].compact(TABLE.0));
+    let error = disturbed(&world, (TABLE, CLEAN_TABLE), |_| compact(&world));
 
     assert!(error.contains("--accept-loss"), "{error}");
 }
@@ -215,7 +221,7 @@ fn originals_that_were_compacted_between_two_attempts_are_refused() {
     world.clusters[SECONDARY].clear_injected();
     without_failover(&mut world, SECONDARY);
 
-    world.clusters[SECONDARY].compact(TABLE.0);
+    compact(&world);
 
     assert!(world.command(CLEAN_TABLE).expect_err("a loss").contains("--accept-loss"));
 }

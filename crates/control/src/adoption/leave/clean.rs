@@ -5,7 +5,7 @@
 use super::{
     checkpoint::{self, Checkpoint, Overrides},
     groups,
-    readback::{self, Abandoned, start_of},
+    readback::{self, start_of},
     report::TopicState,
     site::{self, Site, retried},
     topics::{self, Flaws, REORDERED},
@@ -130,6 +130,7 @@ async fn replace(
     let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
     let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
     let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
+    let begun = checkpoint::load(site).await?;
     let (restore, mut copies) = claim(site, logs, &present).await?;
     let due = Vec::from_iter(logs.iter().filter(|log| !copies.contains_key(*log)).cloned());
     let lifted = LIFTED.iter().filter(|(name, _)| restore.contains_key(*name));
@@ -145,7 +146,10 @@ async fn replace(
     }
     checkpoint::check_owned(site, logs).await?;
     for log in due {
-        let copy = append(site, &log, batch_bytes, accept_loss).await?;
+        if begun.contains_key(&log) && !accept_loss {
+            readback::check_abandoned(site, &log).await?;
+        }
+        let copy = append(site, &log, batch_bytes).await?;
         checkpoint::check_owned(site, logs).await?;
         let whole = Checkpoint { owner: site.id, restore: restore.clone(), copy: Some(copy.clone()) };
         checkpoint::store(site, from_ref(&log), |_| Some(whole.clone())).await?;
@@ -314,26 +318,14 @@ fn original(site: &Site<'_>, log: &Log, offsets: Range<i64>) -> Result<Original,
     Original::new(&site.log(log), offsets).ok_or_else(|| Fault::Lasting(REORDERED.into()))
 }
 
-async fn append(
-    site: &mut Site<'_>,
-    log: &Log,
-    batch_bytes: usize,
-    accept_loss: bool,
-) -> Result<Range<i64>, Fault> {
+async fn append(site: &mut Site<'_>, log: &Log, batch_bytes: usize) -> Result<Range<i64>, Fault> {
     let mut unread = site.offsets(log).await?;
     let (original, mut end) = (original(site, log, unread.clone())?, unread.end);
-    let mut abandoned = Abandoned { unchecked: unread.start, is_compacted: false };
     while let Some(from) = unread.next() {
         let original = original.clone();
-        let ((batches, found), next) = site
-            .read((log, from), true, move |fetched| {
-                Ok((original.pack(fetched, from, end, batch_bytes)?, abandoned.after(fetched)?))
-            })
+        let (batches, next) = site
+            .read((log, from), true, move |fetched| original.pack(fetched, from, end, batch_bytes))
             .await?;
-        abandoned = found;
-        if abandoned.is_compacted && !accept_loss {
-            return Err(readback::loss(log));
-        }
         for (batch, meant) in batches {
             let offset = retried!(site, async {
                 let (side, mut admin) = site.brokers.admin(site.chain.active.leader(log)?).await?;

@@ -2,28 +2,37 @@
 
 use super::site::Site;
 use crate::{kafka::Log, replication::Fault};
-use pointsman_core::log::copy::{BadBatch, Fetched, FetchedBatch};
+use pointsman_core::log::copy::{Fetched, FetchedBatch};
 use std::ops::Range;
 
-/// Finds out whether compaction has reached an abandoned copy. Its records have then replaced their originals.
-#[derive(Clone, Copy)]
-pub(super) struct Abandoned {
-    /// Copies that begin before this offset are finished, or checked.
-    pub(super) unchecked: i64,
-    pub(super) is_compacted: bool,
-}
-
-impl Abandoned {
-    /// Takes the batches in order. Compaction always removes the doubled first record.
-    pub(super) fn after(mut self, fetched: &Fetched) -> Result<Self, BadBatch> {
-        for batch in fetched.batches()? {
-            if let Some(base) = batch.clean_base().filter(|base| *base >= self.unchecked) {
-                self.is_compacted |= batch.end() - i64::from(batch.header.records_count) != base;
-                self.unchecked = base + 1;
+/// Fails if compaction has reached an abandoned copy. Its records have then replaced their originals, so a new copy would lack their keys.
+pub(super) async fn check_abandoned(site: &mut Site<'_>, log: &Log) -> Result<(), Fault> {
+    let mut unread = site.offsets(log).await?;
+    // Copies that begin before this offset are finished, or checked.
+    let mut unchecked = unread.start;
+    while let Some(from) = unread.next() {
+        let headers = |fetched: &Fetched| {
+            Ok(Vec::from_iter(
+                fetched.batches()?.iter().filter_map(|batch| Some((batch.clean_base()?, batch.header))),
+            ))
+        };
+        let (headers, next) = site.read((log, from), true, headers).await?;
+        for (base, header) in headers {
+            // Compaction always removes the doubled first record.
+            if base >= unchecked
+                && (header.base_sequence != 0 || header.records_count <= header.last_offset_delta)
+            {
+                return Err(Fault::Lasting(format!(
+                    "partition {} was compacted after an unfinished copy, so some keys may have older values: save the table, add \
+                     --accept-loss, which deletes every key of that copy, and write those keys again",
+                    log.1
+                )));
             }
+            unchecked = unchecked.max(base + 1);
         }
-        Ok(self)
+        unread.start = next;
     }
+    Ok(())
 }
 
 /// Behind the doubled record, if there is any.
