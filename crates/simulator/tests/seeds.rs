@@ -44,6 +44,9 @@ fn the_first_single_episodes_have_no_violation() {
     // A new topic on a cluster that hangs, and a batch that is resent to a topic which has waited.
     simulate("--seed 4000097");
     simulate("--seed 4000173");
+    // A commit for a topic whose copy is slow, and a resent batch with a misplaced copy.
+    simulate("--seed 4000572");
+    simulate("--seed 4900100");
 }
 
 #[test]
@@ -55,6 +58,8 @@ fn the_first_seeds_of_each_kind_have_no_violation() {
         simulate(&format!("--seeds {first}..{}", first + count));
     }
     simulate("--case three-outages --seeds 0..12");
+    // The time-out of a producer that is renewed after a restart.
+    simulate("--seed 163");
 }
 
 #[test]

@@ -23,7 +23,10 @@ pub(super) async fn run(link: Arc<Link>) {
             continue;
         };
         match look_up(&mut source, &name).await {
-            Ok(Some(ms @ 1..)) => commits.set_timeout(&name, ms),
+            Ok(Some(ms @ 1..)) => {
+                commits.set_timeout(&name, ms);
+                commits.holders.set_timeout(&name, Duration::from_millis(ms.unsigned_abs().into()));
+            }
             Ok(_) | Err(Fault::Lasting(_)) => {}
             Err(Fault::Transient(why)) => {
                 tracing::debug!(transactional_id = ?name, "a time-out is looked up later: {why}");

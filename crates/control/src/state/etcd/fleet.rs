@@ -242,13 +242,6 @@ impl Joined {
 }
 
 impl Link {
-    /// A link without tasks, which reaches nobody.
-    #[cfg(test)]
-    pub(crate) fn detached() -> Self {
-        let (batches, announced, journals, outbox, proposals, wake) = Default::default();
-        Self { batches, left: watch::channel(false).1, announced, journals, outbox, proposals, wake }
-    }
-
     /// Sets what the next round writes, and starts it if that is new.
     pub(crate) fn report(&self, report: Report, is_eligible: bool, roster: Option<RosterChange>) {
         let new = Outbox { report, is_eligible, roster };
@@ -403,5 +396,14 @@ async fn watch_keys(space: Arc<Space>, wake: Arc<Notify>) {
         if timeout(WATCH, space.client.follow(&request, &|| wake.notify_one())).await.is_ok() {
             sleep(ETCD_RENEWAL).await;
         }
+    }
+}
+
+#[cfg(test)]
+impl Link {
+    /// A link without tasks, which reaches nobody.
+    pub(crate) fn detached() -> Self {
+        let (batches, announced, journals, outbox, proposals, wake) = Default::default();
+        Self { batches, left: watch::channel(false).1, announced, journals, outbox, proposals, wake }
     }
 }

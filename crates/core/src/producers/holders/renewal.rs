@@ -69,6 +69,18 @@ impl Holders {
         }
         Some((here, sequence.wrapping_sub(begun) & i32::MAX))
     }
+
+    /// Corrects the time-out that was assumed for a producer, its open transaction and its renewal.
+    pub fn set_timeout(&self, name: &str, timeout: std::time::Duration) {
+        let mut table = self.table();
+        let Some(id) = table.names.get(name).copied() else { return };
+        let Some(holder) = table.producers.get_mut(&id).filter(|holder| holder.timeout != timeout) else {
+            return;
+        };
+        let assumed = std::mem::replace(&mut holder.timeout, timeout);
+        holder.open.iter_mut().for_each(|open| open.until = (open.until + timeout).saturating_sub(assumed));
+        table.announce_with(id, &[], &[]);
+    }
 }
 
 impl Table {
