@@ -60,6 +60,8 @@ fn the_first_seeds_of_each_kind_have_no_violation() {
     simulate("--case three-outages --seeds 0..12");
     // The time-out of a producer that is renewed after a restart.
     simulate("--seed 163");
+    // A member whose commit is refused after a restart.
+    simulate("--seed 101");
 }
 
 #[test]

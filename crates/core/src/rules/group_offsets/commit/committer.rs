@@ -4,7 +4,7 @@ use super::{Committer, Part, Plan, REFRESH};
 use crate::{
     Now,
     config::Replication,
-    groups::reported::Reported,
+    groups::{members::inherited::SavedMember, reported::Reported},
     log::{Generation, Log, Member, Position, Rule, migration::Placement},
     producers::holders::Identity,
     rules::{
@@ -125,6 +125,7 @@ impl Committer {
         let Some((commit, reported)) =
             planned.filter(|(_, reported)| !self.is_in_doubt(at, reported, log, &part, one_log, cx))
         else {
+            self.dismiss(cx);
             part.code = error::UNKNOWN_MEMBER_ID;
             return part;
         };
@@ -135,6 +136,17 @@ impl Committer {
         part.home = part.entry_on(self.home.0, &commit.home, one_log);
         part.plan = Some(Plan { commit, reported, is_whole: true });
         part
+    }
+
+    /// A member of a former process drops its id at a refusal. Unless the next join removes that, its group waits for a session.
+    fn dismiss(&self, cx: &Context<'_>) {
+        let members = &cx.chain.members;
+        if let Some(id) = self.member.as_deref().filter(|_| self.producer.is_none() && members.may_inherit())
+        {
+            let stale = SavedMember { id: id.into(), since: 0, api: None, owns: false };
+            members.inherit(&self.home.1, &self.group, &stale);
+            members.recall(&self.home.1, &self.group, id);
+        }
     }
 
     /// Whether a commit lies before the group's last one. Another instance may have seen a later one than `before`.
