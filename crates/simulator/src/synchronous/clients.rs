@@ -261,7 +261,7 @@ impl Client {
         let Some(committed) = self.committed else { return };
         let found = self.fetch_commit().await;
         if found < Some(committed) {
-            self.fail(&format!("the acknowledged commit {committed} has gone back to {found:?}"));
+            self.history.told().setbacks.push((self.name.clone(), found, committed));
         }
     }
 

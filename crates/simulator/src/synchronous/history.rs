@@ -25,12 +25,28 @@ pub(super) struct Told {
     pub(super) topics: Vec<String>,
     /// The errors that have ended transactions, and whether all their records had been acknowledged.
     pub(super) refusals: Vec<(String, bool)>,
+    /// Groups that have got a lower offset than they have committed, with both.
+    pub(super) setbacks: Vec<(String, Option<i64>, i64)>,
     /// What clients have noticed themselves.
     pub(super) faults: Vec<String>,
     /// A topic was not in sync at a failover. Its last records have new offsets, and so have those of its transactions.
     pub(super) has_waited: bool,
     /// On a day with a lagging copy: the first cluster is gone.
     pub(super) is_lost: bool,
+}
+
+impl Told {
+    /// After a wait the uncopied offsets are a gap, and all positions in it lead to the same record.
+    fn lost_commits(&self, found: &BTreeMap<Place, String>) -> impl Iterator<Item = String> {
+        let place = |offset| (LOG.to_owned(), 0, offset);
+        let lost = self.setbacks.iter().filter(move |(_, got, committed)| {
+            let is_same = |got| found.range(place(got)..place(*committed)).next().is_none();
+            !(self.has_waited && got.is_some_and(is_same))
+        });
+        lost.map(|(group, got, committed)| {
+            format!("{group}: the acknowledged commit {committed} has gone back to {got:?}")
+        })
+    }
 }
 
 impl History {
@@ -107,6 +123,6 @@ impl History {
                 _ => {}
             }
         }
-        faults.into_iter().chain(told.faults.clone()).collect()
+        faults.into_iter().chain(told.lost_commits(found)).chain(told.faults.clone()).collect()
     }
 }
