@@ -197,8 +197,8 @@ fn transactions_outlive_their_cluster_with_a_journal() {
 #[test]
 fn an_asynchronous_failover_leaves_transactions_whole_or_absent() {
     simulate("--seeds 7000001..7000013");
-    // An abort after a restart in a mesh, and a commit during a rejoin.
-    for day in [1_000_040, 7_000_333] {
+    // An abort after a restart in a mesh, a commit during a rejoin, and a loss right after one.
+    for day in [1_000_040, 7_000_333, 7_001_707] {
         simulate(&format!("--seed {day}"));
     }
 }

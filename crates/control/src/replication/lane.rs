@@ -146,6 +146,7 @@ impl Lanes {
         });
         link.activity().note_seen(&log.0, log.1, copying.cursor.offset);
         copying.mark(link, log);
+        link.journal.note_copy(log);
         let lane = self.0.entry((holder.id, nodes, kind)).or_insert_with(|| {
             let (sender, added) = mpsc::unbounded_channel();
             let (source, target) = (Brokers::new(&holder), Brokers::new(&link.target));

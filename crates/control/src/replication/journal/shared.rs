@@ -22,6 +22,8 @@ pub(in crate::replication) struct Shared {
     pub(super) topics: watch::Sender<BTreeSet<Arc<str>>>,
     /// Wakes the writer.
     pub(in crate::replication) due: Notify,
+    /// How often a lane has taken a partition that had no tail.
+    pub(super) resumed: AtomicU64,
     /// Wakes the reader of the index.
     pub(super) created: Notify,
     /// How often the writer was asked for a whole seal, and the last such request that it has served.
@@ -61,6 +63,14 @@ impl Shared {
 
     pub(in crate::replication) fn read<T>(&self, read: impl FnOnce(&Journal) -> T) -> T {
         read(&self.known.borrow())
+    }
+
+    /// A lane takes a partition. One that has rejoined needs its tail at once, because the others already have the rest of its commits.
+    pub(in crate::replication) fn note_copy(&self, log: &Log) {
+        if self.round.borrow().exempt.contains(log) {
+            self.resumed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+            self.due.notify_one();
+        }
     }
 
     /// Wakes those who wait.

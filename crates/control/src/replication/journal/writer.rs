@@ -227,7 +227,7 @@ impl Writer {
     async fn begin_tails(&mut self, draft: &mut Draft) {
         let link = &self.link.clone();
         let revisions = [
-            link.source.cluster.topology.load().revision,
+            link.source.cluster.topology.load().revision + link.journal.resumed.load(Ordering::Relaxed),
             link.around.transactional.revision() + link.journal.topics.borrow().len() as u64,
         ];
         if revisions[1] == 0 || (revisions == self.searched.0 && link.now() < self.searched.1) {
