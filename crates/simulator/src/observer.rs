@@ -5,7 +5,7 @@ use crate::{
     http,
     operator::{REPLICATION, items},
     setup::{self, Setup},
-    stage::{Stage, ids},
+    stage::{Stage, ids, journaled_ids},
     sys,
 };
 use pointsman_sandbox::{BrokerState, Cluster};
@@ -70,7 +70,10 @@ impl Observer {
                     true => Claim::Ready,
                     false => Claim::Nothing,
                 };
-                let (is_up, ids) = (cluster.states().contains(&BrokerState::Up), ids(&cluster, real));
+                let (is_up, mut ids) = (cluster.states().contains(&BrokerState::Up), ids(&cluster, real));
+                if claim == Claim::InSync {
+                    ids.extend(journaled_ids(&cluster, name));
+                }
                 tracing::debug!("{shown} has {} records of {name}: {claim:?}", ids.len());
                 Some(Holding { cluster: shown.clone(), is_up, claim, ids })
             });

@@ -2,8 +2,11 @@
 
 use super::{PATIENCE, Stage};
 use crate::{applications::id_in, change::TAIL, setup::TOMBSTONES, sys};
-use pointsman_core::log::copy::{Fetched, FetchedBatch, Run};
-use pointsman_sandbox::{Action, Cluster, Injected};
+use pointsman_core::log::{
+    copy::{Fetched, FetchedBatch, Run},
+    journal::Parts,
+};
+use pointsman_sandbox::{Action, Cluster, Injected, client::batch::decode};
 use pointsman_wire::{ApiKey, BatchHeader};
 use std::{
     collections::HashSet,
@@ -115,6 +118,20 @@ fn ids_of_batches(cluster: &Cluster, topic: &str, is_meant: fn(&BatchHeader) -> 
         {
             ids.extend(ids_from(batch, start));
         }
+    }
+    ids
+}
+
+/// The ids of a topic's records in a cluster's journal, from which a failover would write them.
+pub(crate) fn journaled_ids(cluster: &Cluster, topic: &str) -> Vec<String> {
+    let logs = cluster.batches("__pointsman-main-journal").into_iter();
+    let records = logs.flat_map(|(start, batches)| decode(&batches, start).expect("sound records").records);
+    let parts = records.filter_map(|stored| Parts::decode(stored.record.value?)).flat_map(|parts| parts.0);
+    let mut ids = Vec::new();
+    for (_, records) in parts.filter(|((name, _), _)| **name == *topic) {
+        let fetched = Fetched { records, ..Fetched::default() };
+        let batches = fetched.batches().expect("sound batches");
+        ids.extend(batches.iter().filter(|batch| batch.is_committed).flat_map(|batch| ids_from(batch, 0)));
     }
     ids
 }
