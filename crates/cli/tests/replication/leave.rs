@@ -80,6 +80,21 @@ fn a_clean_copy_has_no_filler_and_each_group_continues_where_it_was() {
 }
 
 #[test]
+fn a_reader_before_a_clean_copy_gets_its_first_record_once() {
+    let world = with_fillers();
+    world.command(CLEAN).expect("a clean copy");
+
+    let first = until(|| {
+        let fetched = world.client.fetch(ORDERS, 0)?;
+        let header = fetched.batches().expect("batches").first().map(|batch| batch.header);
+        header.ok_or_else(|| "no batch".into())
+    });
+
+    let start = world.clusters[SECONDARY].offsets(ORDERS.0, 0).expect("a partition").start;
+    assert_eq!((first.base_offset, first.records_count), (start, 4));
+}
+
+#[test]
 fn an_interrupted_clean_copy_goes_on_after_a_restart() {
     let mut world = with_fillers();
     let action = Action::Alter(Arc::new(|answer| {

@@ -20,6 +20,8 @@ pub struct Section {
     span: Span,
     at: Position,
     has_copies: bool,
+    /// The reader is moved on to the start of the log, which can lie amid a batch.
+    skips_deleted: bool,
     /// The offset to fetch from.
     pub offset: i64,
 }
@@ -53,6 +55,7 @@ impl Log {
                             span: *span,
                             at,
                             has_copies: !self.all_places().is_empty(),
+                            skips_deleted: from > offset,
                             offset: from,
                         }),
                         passed,
@@ -93,10 +96,11 @@ impl Section {
         self.span.end == OPEN
     }
 
-    /// Whether its answers have to be searched for fillers and for batches of other spans.
+    /// Whether its answers have to be searched for fillers, deleted records and batches of other spans.
     pub fn is_screened(&self) -> bool {
         use super::switch::{ROOM, SCREENED};
         !self.is_open()
+            || self.skips_deleted
             || (self.has_copies && self.span.first % ROOM == SCREENED && self.offset - self.span.real < ROOM)
     }
 
@@ -111,9 +115,10 @@ impl Section {
         base_offset < self.span.end
     }
 
-    /// The offset from which on records are hidden, also amid a batch.
-    pub(crate) fn hidden_from(&self) -> i64 {
-        if self.has_copies { self.span.end } else { OPEN }
+    /// Records outside of these offsets are hidden, also amid a batch. A client itself passes over those before its position only.
+    pub(crate) fn shown(&self) -> Range<i64> {
+        let start = if self.skips_deleted { self.offset } else { i64::MIN };
+        start..if self.has_copies { self.span.end } else { OPEN }
     }
 
     /// The offsets of its span from this one on.

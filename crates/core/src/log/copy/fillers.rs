@@ -12,6 +12,7 @@ use pointsman_wire::{
     codec::Codec,
     record::Record,
 };
+use std::ops::Range;
 
 /// A key of 18 bytes, a null value, and no headers.
 pub(super) const FILLER: &[u8] = b"\x24__pointsman_filler\x01\0";
@@ -26,20 +27,22 @@ pub fn is_filler(record: &Record<'_>) -> bool {
 /// The batches of a partition as clients get them; `None`: they have no filler. Fillers become holes, as after compaction. One at the end
 /// of a batch becomes a transaction marker, which takes every library past it.
 pub fn without_fillers(records: &[u8]) -> Option<Vec<u8>> {
-    shown_before(records, i64::MAX)
+    shown_within(records, &(i64::MIN..i64::MAX))
 }
 
-/// As [`without_fillers`], and without the records from offset `end` on. A failover can end a span amid a batch.
-pub(crate) fn shown_before(records: &[u8], end: i64) -> Option<Vec<u8>> {
+/// As [`without_fillers`], and only the records at these offsets. A log can begin amid a batch, and a failover can end a span there.
+pub(crate) fn shown_within(records: &[u8], offsets: &Range<i64>) -> Option<Vec<u8>> {
     let (mut walker, mut shown, mut taken) = (Batches::new(records.len()), Vec::new(), 0);
     while let Ok(Some(event @ (BatchEvent::Header { .. } | BatchEvent::Body { .. }))) =
         walker.next(&records[walker.position()..])
     {
         // A damaged batch stays as it is, so that the client reports it.
         if let BatchEvent::Header { at, size, complete: true, header: Some(header), .. } = event
-            && (header.last_offset() >= end || Run::of(&header).is_some_and(|(run, _)| run.has_fillers))
+            && (header.base_offset < offsets.start
+                || header.last_offset() >= offsets.end
+                || Run::of(&header).is_some_and(|(run, _)| run.has_fillers))
             && let Ok(Some(rebuilt)) =
-                rebuilt(&FetchedBatch { header, bytes: &records[at..at + size], is_committed: true }, end)
+                rebuilt(&FetchedBatch { header, bytes: &records[at..at + size], is_committed: true }, offsets)
         {
             shown.extend_from_slice(&records[taken..at]);
             shown.extend_from_slice(&rebuilt);
@@ -52,11 +55,11 @@ pub(crate) fn shown_before(records: &[u8], end: i64) -> Option<Vec<u8>> {
     })
 }
 
-fn rebuilt(batch: &FetchedBatch<'_>, limit: i64) -> Result<Option<Vec<u8>>, BadBatch> {
+fn rebuilt(batch: &FetchedBatch<'_>, offsets: &Range<i64>) -> Result<Option<Vec<u8>>, BadBatch> {
     let (mut kept, mut end) = (Builder::default(), batch.header.base_offset);
     if batch.header.records_count > 0 {
         batch.each(|record| {
-            if !(is_filler(record) && Rule::Filler.holds()) && record.offset < limit {
+            if !(is_filler(record) && Rule::Filler.holds()) && offsets.contains(&record.offset) {
                 kept.push(record);
                 end = record.offset.saturating_add(1);
             }
@@ -79,8 +82,8 @@ fn rebuilt(batch: &FetchedBatch<'_>, limit: i64) -> Result<Option<Vec<u8>>, BadB
             patch_producer(&mut shown, header.producer_id, header.producer_epoch, header.base_sequence);
         debug_assert!(patched, "a batch has a header");
     }
-    if end < batch.end().min(limit) {
-        shown.append(&mut marker(batch, batch.end().min(limit) - 1)?);
+    if end < batch.end().min(offsets.end) {
+        shown.append(&mut marker(batch, batch.end().min(offsets.end) - 1)?);
     }
     Ok(Some(shown))
 }

@@ -16,7 +16,7 @@ mod unstable;
 pub use clean::Original;
 pub use deleted::DeletedKeys;
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
-pub(crate) use fillers::shown_before;
+pub(crate) use fillers::shown_within;
 pub use fillers::{is_filler, without_fillers};
 pub use foreign::{Discards, ForeignRecords, ForeignTail};
 pub use late::{LateRecords, Owed, Writer};

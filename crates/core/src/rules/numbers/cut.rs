@@ -5,7 +5,7 @@ use super::{
     response::{Place, base_offset},
 };
 use crate::{
-    log::{Section, copy::shown_before},
+    log::{Section, copy::shown_within},
     rules::request::Scan,
     support::error::OFFSET_OUT_OF_RANGE,
 };
@@ -95,7 +95,7 @@ pub(crate) fn cut(version: i16, body: &mut Vec<u8>, scan: &Scan) -> Result<Cut, 
             Kind::Chunk { .. } => {
                 let Walked { end, tail } = walk(&section, bytes, &mut aborted);
                 found.tails.extend(tail.map(|from| (number, from)));
-                let shown = shown_before(&bytes[..end.unwrap_or(bytes.len())], section.hidden_from());
+                let shown = shown_within(&bytes[..end.unwrap_or(bytes.len())], &section.shown());
                 let Some(size) = shown.as_ref().map(Vec::len).or(end) else { return };
                 let mut shorter = Vec::new();
                 // The length of bytes is written as the count of an array is.
