@@ -79,6 +79,37 @@ fn a_commit_that_the_journal_lacks_comes_late_and_the_records_behind_it_once() {
 }
 
 #[test]
+fn a_commit_is_not_copied_while_one_of_its_partitions_rejoins() {
+    let world = world();
+    world.client.create(INPUT.0, 1, &[]);
+    world.write_copied(ORDERS, "a");
+    world.write_copied(INPUT, "a");
+    world.until_ready(SECONDARY);
+    world.stall(SECONDARY, INPUT);
+    world.client.write(INPUT, "late");
+    world.fail_over();
+    world.client.write(ORDERS, "b");
+    let mut producer = Producer::new(&world.client, "sink", 2);
+    producer.send(&world.client, ORDERS, "part");
+    producer.send(&world.client, INPUT, "part");
+    producer.commit(&world.client);
+    world.stall(SECONDARY, INPUT);
+    world.revive(PRIMARY);
+    until_eq(|| world.direct[PRIMARY].read(ORDERS).starts_with("a b"), &true);
+    until_eq(|| world.has(PRIMARY, (JOURNAL, 0)), &true);
+    until_eq(|| world.direct[PRIMARY].read((JOURNAL, 0)).contains("seal"), &true);
+
+    world.kill(SECONDARY);
+    world.until_active(PRIMARY);
+
+    assert_eq!([ORDERS, INPUT].map(|partition| world.client.read(partition)), ["a b", "a late"]);
+    world.clusters[SECONDARY].refuse_produces(None);
+    world.revive(SECONDARY);
+    world.client.until_read(ORDERS, "a b part");
+    world.client.until_read(INPUT, "a late part");
+}
+
+#[test]
 fn a_planned_switch_takes_offsets_along() {
     let world = world();
     let mut producer = world.open_transaction(1);

@@ -38,6 +38,8 @@ pub(super) struct Round {
     pub(super) commits: usize,
     /// The partitions with transactions that cannot have a tail now.
     pub(super) exempt: BTreeSet<Log>,
+    /// Those that the other tails wait for.
+    pub(super) rejoining: BTreeSet<Log>,
     /// The copy goes on without the journal.
     pub(super) has_failed: bool,
 }
@@ -65,9 +67,10 @@ impl Shared {
         read(&self.known.borrow())
     }
 
-    /// A lane takes a partition. One that has rejoined needs its tail at once, because the others already have the rest of its commits.
+    /// A lane takes a partition. One that has rejoined needs its tail at once, because its commits wait for that.
     pub(in crate::replication) fn note_copy(&self, log: &Log) {
-        if self.round.borrow().exempt.contains(log) {
+        let round = self.round.borrow();
+        if round.exempt.contains(log) || round.rejoining.contains(log) {
             self.resumed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             self.due.notify_one();
         }

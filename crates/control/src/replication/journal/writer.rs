@@ -64,6 +64,8 @@ struct Writer {
     /// With manifests: the partitions that the search has given up, and the number of the commits that it has dealt with.
     exempt: BTreeSet<Log>,
     commits: usize,
+    /// Since when each of the partitions has been rejoining that new tails wait for.
+    rejoining: BTreeMap<Log, Now>,
     /// Since when each pass has failed to read a partition.
     unread: BTreeMap<Log, Now>,
     /// The offset of the record that its last seal encloses.
@@ -84,6 +86,7 @@ impl Writer {
         Self {
             exempt: BTreeSet::new(),
             commits: 0,
+            rejoining: BTreeMap::new(),
             unread: BTreeMap::new(),
             enclosed_at: None,
             source: Source::new(&link),
@@ -236,10 +239,10 @@ impl Writer {
         self.searched = (revisions, link.now() + IDLE);
         let mut new = link.watched_partitions();
         new.retain(|log| link.is_transactional(&log.0) && !draft.tails().contains_key(log));
+        let waits = link.has_manifests && self.note_rejoins(&new);
         new.retain(|(topic, _)| !link.has_manifests || link.journal.topics.borrow().contains(topic));
-        self.exempt =
-            new.extract_if(.., |log| link.has_manifests && manifests::is_exempt(link, log)).collect();
-        new.retain(|log| link.whole_place(log).is_some());
+        self.exempt = new.extract_if(.., |log| link.has_manifests && self.is_exempt(log)).collect();
+        new.retain(|log| !waits && link.whole_place(log).is_some());
         let epochs = BTreeMap::from_iter(new.iter().map(|log| (log.clone(), link.source.leader_epoch(log))));
         let end = |log: &Log| {
             link.source.cluster.ends.end(&log.0, log.1).unwrap_or(0).max(link.log(log).open().real)

@@ -16,13 +16,16 @@ use pointsman_core::{
 use std::{collections::BTreeSet, mem::take, time::Duration};
 use tokio::time::timeout;
 
+/// For a partition that cannot be read, or that is rejoining.
+const LONGEST_WAIT: Duration = Duration::from_millis(JOURNAL_WITHHELD_MS.unsigned_abs());
+
 impl Writer {
     pub(super) async fn round_by_manifests(&mut self) -> Result<(), Fault> {
         let link = self.link.clone();
         let (mut draft, was_used) =
             (self.next_draft().await?, link.journal.read(|journal| !journal.tails.is_empty()));
         let has_failed = link.journal.round.borrow().has_failed;
-        draft.remove(|log, tail| is_gone(&link, log, tail) || is_exempt(&link, log));
+        draft.remove(|log, tail| is_gone(&link, log, tail) || lacks_copy(&link, log));
         if was_used && draft.tails().is_empty() {
             draft.clear();
             draft.settle(i64::MAX);
@@ -45,9 +48,7 @@ impl Writer {
             .iter()
             .map(|log| (log.clone(), self.unread.get(log).copied().unwrap_or(link.now())))
             .collect();
-        let silent = self.unread.iter().filter(|(_, since)| {
-            link.now() >= **since + Duration::from_millis(JOURNAL_WITHHELD_MS.unsigned_abs())
-        });
+        let silent = self.unread.iter().filter(|(_, since)| link.now() >= **since + LONGEST_WAIT);
         let mut exempt = BTreeSet::from_iter(silent.map(|(log, _)| log).chain(&self.exempt).cloned());
         link.journal.read(|journal| {
             let all = new
@@ -57,7 +58,7 @@ impl Writer {
             let unknown = BTreeSet::from_iter(all.flat_map(Manifest::parts).map(|(log, _)| log));
             for log in unknown.into_iter().filter(|log| !draft.tails().contains_key(log)) {
                 link.note_transactional(&log.0);
-                exempt.extend(is_exempt(&link, log).then(|| log.clone()));
+                exempt.extend(self.is_exempt(log).then(|| log.clone()));
             }
             draft.withhold(journal, &new, [&exempt, &unread], Clock::unix_ms().cast_signed());
         });
@@ -65,8 +66,33 @@ impl Writer {
 
         self.seal(draft, false).await?;
         self.commits = commits;
-        link.journal.end_round(Round { commits, exempt, has_failed: false });
+        let rejoining = self.rejoining.keys().cloned().collect();
+        link.journal.end_round(Round { commits, exempt, rejoining, has_failed: false });
         Ok(())
+    }
+
+    /// Takes the partitions without a tail, and returns whether all wait for one that is rejoining.
+    ///
+    /// The commits of a long outage have no manifests any more. They are whole if their tails begin in one seal.
+    pub(super) fn note_rejoins(&mut self, logs: &[Log]) -> bool {
+        let (link, known) = (&self.link, take(&mut self.rejoining));
+        for log in logs {
+            let awaits_lane =
+                || known.contains_key(log) && !lacks_copy(link, log) && copied(link, log).is_none();
+            if is_rejoining(link, log) || awaits_lane() {
+                self.rejoining.insert(log.clone(), known.get(log).copied().unwrap_or(link.now()));
+            }
+        }
+        self.rejoining.keys().any(|log| !self.is_overdue(log))
+    }
+
+    /// Whether no commit waits for a partition.
+    pub(super) fn is_exempt(&self, log: &Log) -> bool {
+        if is_rejoining(&self.link, log) { self.is_overdue(log) } else { lacks_copy(&self.link, log) }
+    }
+
+    fn is_overdue(&self, log: &Log) -> bool {
+        self.rejoining.get(log).is_some_and(|since| self.link.now() >= *since + LONGEST_WAIT)
     }
 
     /// The offset at which a tail begins: the end of the copy, because the lane waits for the tail. `None`: it cannot begin now.
@@ -89,15 +115,26 @@ pub(super) fn copied(link: &Link, log: &Log) -> Option<i64> {
 }
 
 /// Whether a partition has no copy that a tail could continue, and will not have one in a moment.
-pub(super) fn is_exempt(link: &Link, log: &Log) -> bool {
+fn lacks_copy(link: &Link, log: &Log) -> bool {
+    match stage(link, log) {
+        Some(Stage::Following) => false,
+        Some(Stage::Absent) => !link.source.cluster.topology.load().topics.contains_key(&log.0),
+        _ => true,
+    }
+}
+
+fn is_rejoining(link: &Link, log: &Log) -> bool {
+    matches!(stage(link, log), Some(Stage::Late(_) | Stage::Void(_) | Stage::Foreign(_)))
+}
+
+/// `None`: its copy is not wanted, or has stopped. A replay does not interrupt it.
+fn stage(link: &Link, log: &Log) -> Option<Stage> {
     let is_wanted = link.view().has_settings_copied(&log.0);
-    let stage = link.log(log).places(link.target.id).map_or(Stage::Absent, Places::stage);
-    let is_listed = link.source.cluster.topology.load().topics.contains_key(&log.0);
-    let partitions = link.partitions();
-    let has_stopped =
-        partitions.get(log).is_some_and(|partition| matches!(partition.fault, Some(Fault::Lasting(_))));
-    let is_replayed = partitions.get(log).is_some_and(|partition| partition.is_replayed);
-    !is_wanted
-        || has_stopped
-        || !(is_replayed || stage == Stage::Following || (stage == Stage::Absent && is_listed))
+    let stored = link.log(log).places(link.target.id).map_or(Stage::Absent, Places::stage);
+    match link.partitions().get(log) {
+        _ if !is_wanted => None,
+        Some(partition) if matches!(partition.fault, Some(Fault::Lasting(_))) => None,
+        Some(partition) if partition.is_replayed => Some(Stage::Following),
+        _ => Some(stored),
+    }
 }
