@@ -77,7 +77,10 @@ pub(super) const ROWS: &[Promise] = &[
     },
     Promise {
         modes: &[Asynchronous],
-        lost: &[UncopiedLost, Other("a [transaction](transactions.md) is whole or absent")],
+        lost: &[
+            UncopiedLost,
+            Other("a transaction is whole or absent, with [these exceptions](transactions.md#asynchronous)"),
+        ],
         repeated: &[
             ResentPlain,
             ResentWith(&[Event::Instance, Event::LoneInstance, Event::Migration]),
