@@ -1,6 +1,6 @@
 //! What the reconcile loop shows of a chain with one log, and where it learns of its direct clients.
 
-use crate::{replication::Side, state::chain_id::ChainId};
+use crate::{kafka::Side, state::chain_id::ChainId};
 use pointsman_core::{
     Now, groups::Groups, limits::FORWARDED_KEPT, observe::direct::DirectClients, snapshot::OneLog,
 };

@@ -7,12 +7,13 @@ mod coordinator;
 
 use crate::{
     kafka::{
-        Admin, CallError,
+        Admin, CallError, Side,
         admin::groups::{Group, Member},
+        within,
     },
     tasks::Tasks,
 };
-use coordinator::{Brokers, Coordinator, STEP, Seen, is_denied, within};
+use coordinator::{Coordinator, STEP, Seen, is_denied};
 use pointsman_core::{
     Now,
     cluster::Cluster,
@@ -136,9 +137,9 @@ impl Placeholders {
     }
 
     async fn delay(&self) -> Result<Duration, CallError> {
-        let brokers = self.brokers(&self.target);
-        let node = brokers.listed_after(None);
-        let mut broker = brokers.open(node).await?;
+        let side = self.side(&self.target);
+        let node = side.listed_after(None);
+        let mut broker = side.open(node, STEP).await?;
         let millis = Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await?;
         let hidden = || format!("{DELAY_KEY} is not shown; that needs DescribeConfigs on the cluster");
         millis
@@ -153,7 +154,7 @@ impl Placeholders {
         inherited: Option<Placeholder>,
         mut task: Task,
     ) -> Result<(), CallError> {
-        let mut target = self.brokers(&self.target).coordinator(group, None).await?;
+        let mut target = Coordinator::find(&self.side(&self.target), group, None).await?;
         let joined = match inherited {
             Some(own) => Some((own, Moving::default())),
             None => self.join(&mut target, &task).await?,
@@ -173,7 +174,7 @@ impl Placeholders {
         target: &mut Coordinator,
         task: &Task,
     ) -> Result<Option<(Placeholder, Moving)>, CallError> {
-        let mut source = self.brokers(&self.source).coordinator(&target.group, None).await?;
+        let mut source = Coordinator::find(&self.side(&self.source), &target.group, None).await?;
         let (group, found) =
             tokio::try_join!(within(STEP, source.describe()), within(STEP, target.describe()))?;
         let is_eager = group.protocol_type == "consumer" && !COOPERATIVE.contains(&&*group.assignor);
@@ -209,7 +210,7 @@ impl Placeholders {
     /// Finds the name under which commits pass while a placeholder waits for its first round. No request returns the generation of a group,
     /// but a heartbeat says whether it has the right one.
     async fn name_early(&self, group: &str) -> Result<(), CallError> {
-        let mut target = self.brokers(&self.target).coordinator(group, None).await?;
+        let mut target = Coordinator::find(&self.side(&self.target), group, None).await?;
         let member = loop {
             match target.describe().await?.members.into_iter().find(Member::is_placeholder) {
                 Some(member) => break member.id,
@@ -258,7 +259,7 @@ impl Placeholders {
                 Ok(Seen::Gone) => return Ok(()),
                 // If it just expired, members that have joined by then would get partitions without any delay.
                 Err(_) => {
-                    *target = self.brokers(&self.target).coordinator(&group, Some(target.node)).await?;
+                    *target = Coordinator::find(&self.side(&self.target), &group, Some(target.node)).await?;
                     // The members may have lost it too, so their time begins anew.
                     joined = 0;
                 }
@@ -271,8 +272,8 @@ impl Placeholders {
         }
     }
 
-    fn brokers<'a>(&self, cluster: &'a Cluster) -> Brokers<'a> {
-        Brokers { cluster, dialer: self.dialer.of(&cluster.name) }
+    fn side(&self, cluster: &Arc<Cluster>) -> Side {
+        Side::detached(cluster.clone(), self.dialer.of(&cluster.name))
     }
 }
 

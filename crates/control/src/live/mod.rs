@@ -10,7 +10,7 @@ pub mod terms;
 
 use crate::{
     cluster_id::cluster_id,
-    kafka::{Admin, CallError, Connection},
+    kafka::{Admin, CallError, Connection, within},
     tasks::Tasks,
     watch::{
         discovery,
@@ -187,9 +187,7 @@ pub(crate) async fn open(
     address: &Address,
     deadline: Duration,
 ) -> Result<Connection, CallError> {
-    timeout(deadline, Connection::open(dialer, address, deadline))
-        .await
-        .unwrap_or_else(|_| Err(CallError::late(deadline)))
+    within(deadline, Connection::open(dialer, address, deadline)).await
 }
 
 /// Opens these connections at the same time. The results are ordered by their keys.

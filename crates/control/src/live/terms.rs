@@ -1,7 +1,7 @@
 //! The terms on which a cluster serves its clients: what it allows them, which groups they form, and how far away it is.
 
 pub use crate::kafka::admin::access::Quota;
-use crate::kafka::{Admin, CallError, Connection};
+use crate::kafka::{Admin, CallError, Connection, within};
 use pointsman_core::{
     access::acl::Entry,
     cluster::topology::Topology,
@@ -9,7 +9,7 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeSet, time::Duration};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 const ROUND_TRIPS: usize = 5;
@@ -42,7 +42,7 @@ pub async fn ask(cluster: &ClusterConfig, broker: &Address) -> Result<Terms, Cal
         let mut admin = Admin::Broker(&mut connection);
         Ok(Terms { acls: admin.acls().await, quotas: admin.quotas().await, round_trip })
     };
-    timeout(DEADLINE, Box::pin(asked)).await.map_err(|_| CallError::late(DEADLINE))?
+    within(DEADLINE, asked).await
 }
 
 /// The groups that have members now, as far as Pointsman's user may see them.
@@ -63,5 +63,5 @@ pub async fn occupied_groups(
         }
         Ok(groups)
     };
-    timeout(DEADLINE, Box::pin(asked)).await.map_err(|_| CallError::late(DEADLINE))?
+    within(DEADLINE, asked).await
 }

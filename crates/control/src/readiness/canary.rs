@@ -5,7 +5,10 @@ use super::{
     kinds::CANARY,
     scope::{Member, Scope},
 };
-use crate::{kafka::CallError, state::copies::Partition};
+use crate::{
+    kafka::{CallError, within},
+    state::copies::Partition,
+};
 use pointsman_core::{
     access::reserved::CANARY_TOPIC,
     limits::READINESS_CLUSTER,
@@ -15,7 +18,7 @@ use pointsman_core::{
     },
 };
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use uuid::Uuid;
 
 /// Errors of a new topic and of an election, which clients retry too.
@@ -38,10 +41,7 @@ pub(super) async fn check(scope: &Scope, member: &Member, samples: &Samples) -> 
         }
         Box::pin(attempt(member, samples)).await
     };
-    let error = timeout(READINESS_CLUSTER, attempts)
-        .await
-        .unwrap_or_else(|_| Err(CallError::late(READINESS_CLUSTER)))
-        .err()?;
+    let error = within(READINESS_CLUSTER, attempts).await.err()?;
     let name = &member.config.name;
     let problem = format!("the canary fails on {name}: {}", error.with_api());
     Some(CANARY.blocking_if(*name != scope.active.config.name).found(name, &problem))

@@ -3,7 +3,7 @@
 //! It compares end offsets. It copies nothing, and trusts that logs with the same end have the same records.
 
 use super::cluster::ClusterMonitor;
-use crate::{state::chain_id::ChainId, watch::offsets::Asker};
+use crate::{kafka::client::asker::Asker, state::chain_id::ChainId};
 use pointsman_core::cluster::{LogEndOffsets, LogOffsets};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};

@@ -1,11 +1,11 @@
 //! Aborts the transactions that switches have left open on a standby, which cannot rejoin before they end
 //! (`docs/decisions/0051-interrupted-transactions.md`).
 
-use super::{
-    brokers::Brokers,
-    link::{Fault, Link, Side, View},
+use super::link::{Fault, Link, Side, View};
+use crate::{
+    clock::Clock,
+    kafka::{Brokers, admin::transactions::Abort},
 };
-use crate::{clock::Clock, kafka::admin::transactions::Abort};
 use pointsman_core::{
     Now,
     log::{Replay, ReplayStage},

@@ -1,9 +1,7 @@
 //! The copy of a `LogAppendTime` topic has `CreateTime`, so that it keeps its timestamps. That has to end before clients write there.
 
-use super::{
-    brokers::Brokers,
-    link::{Fault, Side},
-};
+use super::link::{Fault, Side};
+use crate::kafka::Brokers;
 use pointsman_core::{
     limits::SETTLE_WAIT,
     log::{

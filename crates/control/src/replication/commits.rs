@@ -4,14 +4,14 @@
 //! They are read from the coordinators, so only those of committed transactions follow. The stamp of a copy has the exact position, and its offset
 //! never lies behind the copied records.
 
-mod coordinators;
 mod plan;
 mod turn;
+mod write;
 
 pub(super) use plan::{Plan, entry};
 
 use super::link::{CommitNews, Fault, Link, Request, View};
-use coordinators::Coordinators;
+use crate::kafka::Coordinators;
 use pointsman_core::{
     Now,
     fleet::facts::Fact,
@@ -140,12 +140,10 @@ impl Follower {
         self.pass.copies = self.pass.copies.min(copies);
         if self.pass.listed.is_empty() && (link.now() >= self.pass.list_at || copies > self.pass.copies) {
             self.list(copies).await;
-        } else if is_awaited && self.source.list().await.is_ok() {
+        } else if is_awaited && self.source.refresh().await.is_ok() {
             // After the switch, nothing would show that these were deleted.
-            let gone = self
-                .groups
-                .iter()
-                .filter(|(name, group)| !group.is_empty() && !self.source.nodes.contains_key(*name));
+            let gone =
+                self.groups.iter().filter(|(name, group)| !group.is_empty() && !self.source.knows(name));
             due.extend(gone.map(|(name, _)| name.clone()));
         }
         let Pass { listed, retried, .. } = &mut self.pass;
@@ -171,9 +169,10 @@ impl Follower {
             !published.logs.has_left(topic) && logs.iter().all(|log| has_copy(log, link.target.id))
         });
         self.pass.unsettled = copied.map(|(topic, _)| topic.clone()).collect();
-        let (on_source, is_up) = (self.source.list().await.is_ok(), link.is_up());
-        let on_target = is_up && self.target.list().await.is_ok();
-        let mut all = BTreeSet::from_iter(self.source.nodes.keys().chain(self.target.nodes.keys()).cloned());
+        let (on_source, is_up) = (self.source.refresh().await.is_ok(), link.is_up());
+        let on_target = is_up && self.target.refresh().await.is_ok();
+        let mut all =
+            BTreeSet::from_iter(self.source.known().chain(self.target.known()).map(Box::<str>::from));
         all.extend(published.topics.uncorrected(link.source.id).map(|group| Box::from(&**group)));
         self.groups.retain(|name, group| all.contains(name) || !group.is_empty());
         all.extend(self.groups.keys().cloned());
@@ -200,8 +199,8 @@ impl Follower {
             }
             Some(Fault::Transient(why)) => {
                 tracing::debug!(cluster, %group, "the commits are copied later: {why}");
-                source.nodes.remove(&group);
-                target.nodes.remove(&group);
+                source.forget(&group);
+                target.forget(&group);
             }
             _ => {}
         }
@@ -258,8 +257,9 @@ pub(super) async fn of_scattered_logs(link: &Link) -> Result<Entries, Fault> {
     let mut found = Entries::new();
     for side in &*link.view().sides {
         let mut coordinators = Coordinators::new(side);
-        coordinators.list().await?;
-        for group in coordinators.nodes.clone().into_keys() {
+        coordinators.refresh().await?;
+        let groups = Vec::from_iter(coordinators.known().map(Box::<str>::from));
+        for group in groups {
             let commits = coordinators.committed(&group).await?;
             for (log, commit) in commits.into_iter().filter(|(log, _)| link.log(log).is_scattered()) {
                 let entries = found.entry(log).or_default().entry(group.to_string()).or_default();

@@ -1,6 +1,7 @@
 //! A cluster creates the logs of its coordinators at the first question for one. That takes seconds, which no switch should wait for.
 
-use super::{brokers::Brokers, link::Link};
+use super::link::Link;
+use crate::kafka::Brokers;
 use pointsman_core::cluster::complaints::{GROUP_LOG, TRANSACTION_LOG};
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;

@@ -3,11 +3,10 @@
 //! Like a consumer, it asks each new leader where the last checked epoch ends (KIP-320).
 
 use super::{
-    brokers::Brokers,
     link::{Cut, Fault, Link, Request},
     partition::{Partition, Uncut},
 };
-use crate::kafka::{Log, admin::offsets::Epochs};
+use crate::kafka::{Brokers, Log, admin::offsets::Epochs};
 use pointsman_core::{
     fleet::facts::Fact,
     limits::COPY_PROBES,

@@ -1,10 +1,7 @@
 //! Repeats on a standby what clients have deleted through Pointsman, as far as the active cluster shows it.
 
-use super::{
-    brokers::{ACKS_MS, Brokers},
-    link::{Fault, Link, Request},
-};
-use crate::kafka::Log;
+use super::link::{Fault, Link, Request};
+use crate::kafka::{ACKS_MS, Brokers, Log};
 use pointsman_core::{
     Now,
     limits::COPY_DELETION_WAIT,

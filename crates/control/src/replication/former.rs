@@ -3,11 +3,10 @@
 //! These spans no longer grow, so their places are stored once, when the copy is whole. A new copier begins anew behind what it finds.
 
 use super::{
-    brokers::{ACKS_MS, Brokers},
     link::{Change, Fault, Link, RETRY_STOPPED, Request, Side},
     topics::{Reach, Topics},
 };
-use crate::kafka::{CallError, Log};
+use crate::kafka::{ACKS_MS, Brokers, CallError, Log};
 use pointsman_core::log::{
     self, Places, Span,
     copy::{Batch, Cursor, Packing, Run},
@@ -183,7 +182,7 @@ impl Refiller {
     async fn write(&mut self, key: &Log, batch: Batch, progress: &mut Progress) -> Result<(), Fault> {
         let (link, size, mut after) = (&self.link, batch.bytes.len(), progress.cursor);
         let batches = [(key.clone(), after.append(batch.bytes, batch.count, batch.has_fillers))];
-        let (side, mut admin) = self.to.admin(self.to.side.leader(key)?).await?;
+        let (side, mut admin) = self.to.leader(key).await?;
         let (_writing, view) = (link.begin_write().await, link.view());
         if !view.share.leads || !view.logs.has_left(&key.0) || link.topic_ids(&key.0) != Some(progress.ids) {
             return Err(side.transient("the topic or the leader has changed"));

@@ -1,11 +1,10 @@
 //! A lane copies the partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
 
 use super::{
-    brokers::{ACKS_MS, Brokers},
     journal::gate,
     link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, free_later},
 };
-use crate::kafka::{CallError, Log};
+use crate::kafka::{ACKS_MS, Brokers, CallError, Log};
 use pointsman_core::{
     Now,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},

@@ -3,12 +3,11 @@
 //! For a compacted topic produces are held during the last comparison and the write. Otherwise a newer value could come between the two.
 
 use super::{
-    brokers::{ACKS_MS, Brokers},
     cuts,
     link::{Fault, Hold, Link, Request},
     partition::Order,
 };
-use crate::kafka::{CallError, Log};
+use crate::kafka::{ACKS_MS, Brokers, CallError, Log};
 use pointsman_core::{
     fleet::facts::Fact,
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},

@@ -1,18 +1,13 @@
 //! What the tasks of one copier share with each other, and with the reconcile loop.
 
-pub(super) use super::partition::{Fault, Owner, Partition};
+pub(super) use super::partition::{Owner, Partition};
+pub(super) use crate::kafka::{Fault, Side};
 
 use super::refusals::Refusals;
 pub(crate) use super::requests::{Change, CommitNews, Cut, Hold, LedgerChange, Request, Vote};
-use crate::{
-    clock::Clock,
-    kafka::{CallError, Log},
-    tasks::Tasks,
-    watch::offsets::Asker,
-};
+use crate::{clock::Clock, kafka::Log, tasks::Tasks};
 use pointsman_core::{
     Now,
-    cluster::Cluster,
     fleet::{
         Activity,
         facts::{Fact, Journal},
@@ -32,7 +27,6 @@ use pointsman_core::{
     },
     producers::{commits::Commits, producer_ids::ProducerIds},
 };
-use pointsman_socket::Dialer;
 use std::{
     collections::BTreeMap,
     future::pending,
@@ -60,19 +54,6 @@ pub(super) const RETRY_STOPPED: Duration = Duration::from_secs(10);
 const DOUBTED: Duration = Duration::from_secs(15);
 /// How long the leader keeps a partition of another instance, unless it stores a place earlier.
 const TAKEN: Duration = Duration::from_secs(2);
-
-/// One of the two clusters.
-#[derive(Clone)]
-pub(crate) struct Side {
-    pub(crate) id: ClusterId,
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) dialer: Dialer,
-    pub(crate) asker: Asker,
-    pub(crate) look_up: Arc<LookUp>,
-}
-
-/// Polls the metadata of topics soon.
-type LookUp = dyn Fn(&[Arc<str>]) + Send + Sync;
 
 /// What a copier gets from its chain.
 pub(crate) struct Around {
@@ -204,35 +185,6 @@ pub(super) struct Link {
     pub(super) restart_at: OnceLock<Now>,
     /// Until when the bytes so far have used up the rate.
     paced: Mutex<Now>,
-}
-
-impl Side {
-    pub(crate) fn transient(&self, why: &str) -> Fault {
-        Fault::Transient(format!("{}: {why}", self.cluster.name))
-    }
-
-    pub(super) fn fault(&self, error: &CallError) -> Fault {
-        let CallError::Code { code, api, text } = error else { return self.transient(&error.to_string()) };
-        let text = text
-            .as_ref()
-            .filter(|text| !text.is_empty())
-            .map(|text| format!(" ({text})"))
-            .unwrap_or_default();
-        let why = format!("{} answers {api} with error code {code}{text}", self.cluster.name);
-        let remedy = match code {
-            10 | 18 => "raise the topic's max.message.bytes and segment.bytes",
-            12 => "raise offset.metadata.max.bytes there",
-            28 => "raise max.message.bytes of __consumer_offsets there",
-            29..=31 => "give Pointsman's user that right there",
-            32 => "let the topic accept the records' timestamps",
-            17 | 40 | 44 => "make that cluster accept the topic and its settings",
-            50 => "raise transaction.max.timeout.ms there",
-            53 => "give Pointsman's user Write on the transactional id there",
-            87 => "a record is invalid there, for example because it has no key",
-            _ => return Fault::Transient(why),
-        };
-        Fault::Lasting(format!("{why}: {remedy}"))
-    }
 }
 
 impl Link {

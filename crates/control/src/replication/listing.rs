@@ -1,10 +1,10 @@
 //! The topics of the active cluster at a planned switch. Only another instance may know of new and deleted ones, or none at all.
 
 use super::{
-    brokers::Brokers,
     lag,
     link::{Fault, Link, RETRY},
 };
+use crate::kafka::Brokers;
 use pointsman_core::{
     cluster::topology::Topic,
     limits::{ENDS_WAIT, FENCE_WAIT},

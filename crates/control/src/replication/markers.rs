@@ -1,8 +1,8 @@
 //! Questions about the markers of transactions on the active cluster. A coordinator answers a commit before it writes them.
 
 use crate::{
-    kafka::Log,
-    replication::{brokers::Brokers, link::Fault},
+    kafka::{Brokers, Log},
+    replication::link::Fault,
 };
 use std::{ops::Range, time::Duration};
 use tokio::time::sleep;

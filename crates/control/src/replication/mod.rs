@@ -27,7 +27,6 @@
 mod aborts;
 mod access;
 mod append_time;
-mod brokers;
 mod commits;
 mod coordinators;
 mod cuts;
@@ -56,17 +55,16 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use append_time::restore_append_time;
-pub(crate) use brokers::{ACKS_MS, Brokers};
 pub(crate) use journal::{Recovered, Recovery};
 pub(crate) use lane::RUN_ENDED;
-pub(crate) use link::{
-    Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, Side, View, Vote,
-};
-pub(crate) use partition::Fault;
+pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, View, Vote};
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 
-use crate::{clock::Clock, kafka::Log};
+use crate::{
+    clock::Clock,
+    kafka::{Log, Side},
+};
 use link::Link;
 use pointsman_core::{
     cluster::Cluster, cluster::LogOffsets, fleet::InUse, limits::ENDS_WAIT, log::ClusterId,

@@ -1,10 +1,11 @@
 //! What a copier knows of one partition. All of it can be read from the clusters again.
 
+use crate::kafka::Fault;
 use pointsman_core::{
     Now,
     log::{
         ClusterId, Log, Span,
-        copy::{BadBatch, Cursor, ForeignTail},
+        copy::{Cursor, ForeignTail},
         standby::Memory,
     },
 };
@@ -88,15 +89,6 @@ pub(super) struct Order {
     pub(super) log_end: Option<i64>,
 }
 
-/// Why the copy of a partition does not go on.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Fault {
-    /// It should end by itself.
-    Transient(String),
-    /// It needs an operator, and the text says what to do.
-    Lasting(String),
-}
-
 impl Partition {
     /// Progress belongs to the stored places, so it outlasts a change that was refused.
     pub(super) fn follow(&mut self, log: &Log, standby: ClusterId) {
@@ -123,18 +115,5 @@ impl Partition {
     /// That, or else why it is retried.
     pub(super) fn reason(&self) -> Option<&String> {
         self.need().or(self.fault.as_ref().map(|(Fault::Transient(why) | Fault::Lasting(why))| why))
-    }
-}
-
-impl Fault {
-    pub(super) fn words(self) -> String {
-        let (Self::Transient(why) | Self::Lasting(why)) = self;
-        why
-    }
-}
-
-impl From<BadBatch> for Fault {
-    fn from(error: BadBatch) -> Self {
-        Self::Lasting(error.to_string())
     }
 }

@@ -10,12 +10,11 @@ pub(super) use target::{Transactions, init, send};
 
 use super::{
     aborts,
-    brokers::Brokers,
     journal::pending,
     link::{Change, Fault, Link, Owner, Producers, RETRY, Request},
     listing,
 };
-use crate::kafka::Log;
+use crate::kafka::{Brokers, Log};
 use pointsman_core::{
     Now,
     limits::REPLAY_BYTES,

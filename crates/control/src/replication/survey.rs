@@ -6,13 +6,12 @@ mod settings;
 mod steps;
 
 use super::{
-    brokers::Brokers,
     commits,
     lane::Lanes,
     link::{Change, Fault, Link, Owner, Partition, RETRY, Request, View},
     topics::{Settings, Topics},
 };
-use crate::kafka::Log;
+use crate::kafka::{Brokers, Log};
 use pointsman_core::{
     Now,
     log::{self, Deletion},

@@ -2,10 +2,8 @@
 //!
 //! After a switch Pointsman registers a producer on the new cluster. With the default there, a long transaction would be aborted.
 
-use super::{
-    brokers::Brokers,
-    link::{Fault, Link, Producers},
-};
+use super::link::{Fault, Link, Producers};
+use crate::kafka::Brokers;
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 

@@ -3,10 +3,8 @@
 mod observe;
 mod write;
 
-use super::{
-    brokers::Brokers,
-    link::{Fault, LedgerChange, Link, RETRY, Request, Side},
-};
+use super::link::{Fault, LedgerChange, Link, RETRY, Request, Side};
+use crate::kafka::Brokers;
 use pointsman_core::{
     limits::ENDS_WAIT,
     log::{

@@ -12,14 +12,14 @@ use crate::{
     kafka::{
         Admin, CallError, Connection, Log,
         admin::offsets::{END, Offsets, START},
+        client::asker::{Asker, FinalEnds, Wanted},
     },
     tasks::Tasks,
 };
-use final_ends::Wanted;
 use pointsman_core::{
     Now,
     cluster::{
-        LogEndOffsets, LogOffsets,
+        LogEndOffsets,
         topology::{NodeId, Topology, TopologyCell},
     },
     config::Address,
@@ -27,11 +27,11 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, VecDeque},
     sync::Arc,
 };
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::{mpsc, watch},
     task::JoinSet,
     time::{Instant, sleep_until, timeout},
 };
@@ -41,22 +41,11 @@ const STARTS_POLL: usize = OFFSETS_POLL / 10;
 /// The ends of no earlier round count for a switch.
 const STEADY_ROUNDS: usize = 16;
 
-/// A request for the end offsets of all partitions, and who gets them.
-type FinalEnds = (Wanted, oneshot::Sender<LogOffsets>);
-
 /// The polling task. Dropping this ends it.
 #[derive(Debug)]
 pub(crate) struct Poller {
     asker: Asker,
     tasks: Tasks,
-}
-
-/// Requests additional polls.
-#[derive(Debug, Clone)]
-pub(crate) struct Asker {
-    wanted: watch::Sender<u64>,
-    done: watch::Receiver<u64>,
-    finals: mpsc::UnboundedSender<FinalEnds>,
 }
 
 impl Drop for Poller {
@@ -93,68 +82,11 @@ impl Poller {
             policies: policies::Policies::default(),
         };
         tasks.spawn(task.run(asked, answered, asked_finals, report));
-        Self { asker: Asker { wanted, done, finals }, tasks }
+        Self { asker: Asker::new(wanted, done, finals), tasks }
     }
 
     pub(crate) fn asker(&self) -> Asker {
         self.asker.clone()
-    }
-}
-
-impl Asker {
-    /// One without a poller. Its requests end at once, without offsets.
-    pub(crate) fn detached() -> Self {
-        let (wanted, done) = (watch::channel(0).0, watch::channel(0).1);
-        Self { wanted, done, finals: mpsc::unbounded_channel().0 }
-    }
-
-    /// Polls at once, and waits until every broker has been asked. The caller limits the wait.
-    pub(crate) fn poll(&self) -> impl Future<Output = ()> + use<> {
-        self.wanted.send_modify(|wanted| *wanted += 1);
-        self.polled()
-    }
-
-    /// Waits for the polls that were requested so far, and requests none. The caller limits the wait.
-    pub(crate) fn polled(&self) -> impl Future<Output = ()> + use<> {
-        let number = *self.wanted.borrow();
-        let mut done = self.done.clone();
-        async move {
-            // If the task has ended, there are no newer offsets.
-            let _ = done.wait_for(|done| *done >= number).await;
-        }
-    }
-
-    /// Polls the end offsets of all partitions, however many there are. Partitions whose leader does not answer in time are left out.
-    /// `quiet_since`: since when no produce has been in flight, if that is known.
-    pub(crate) fn final_ends(&self, quiet_since: Option<Now>) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Settled { quiet_since })
-    }
-
-    /// The same with one poll, for a cluster that the chain's producers do not write to.
-    pub(crate) fn present_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Present)
-    }
-
-    /// As [`Self::present_ends`], and then polls all first offsets. A log ends at 0 if its leader answers, but names none.
-    pub(crate) fn extents(&self) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Extents)
-    }
-
-    /// As [`Self::present_ends`], but ends of `idle` topics that were polled `since` then are not read again, unless a broker may have
-    /// lost records afterwards.
-    pub(crate) fn ends_beside(
-        &self,
-        idle: BTreeSet<Arc<str>>,
-        since: Now,
-    ) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Beside { idle, since })
-    }
-
-    fn ends(&self, wanted: Wanted) -> impl Future<Output = LogOffsets> + use<> {
-        let (reply, ends) = oneshot::channel();
-        // If the task has ended, nothing is known.
-        let _ = self.finals.send((wanted, reply));
-        async move { ends.await.unwrap_or_default() }
     }
 }
 

@@ -5,10 +5,9 @@ use crate::{
     clock::Clock,
     handle::served::ServedChain,
     kafka::{
-        Admin, CallError, Connection, Log,
+        Admin, CallError, Connection, Log, Side,
         admin::{groups::Group, offsets::END},
     },
-    replication::Side,
 };
 use pointsman_core::{
     access::reserved,

@@ -4,12 +4,9 @@
 //! would delete the originals that the other still reads.
 
 use super::site::Site;
-use crate::{
-    kafka::{
-        Log,
-        admin::groups::{Commit, Commits},
-    },
-    replication::Fault,
+use crate::kafka::{
+    Fault, Log,
+    admin::groups::{Commit, Commits},
 };
 use pointsman_core::access::reserved::COPY_GROUP;
 use serde::{Deserialize, Serialize};

@@ -10,15 +10,12 @@ use super::{
     site::{self, Site, retried},
     topics::{self, Flaws, REORDERED},
 };
-use crate::{
-    kafka::{
-        Log,
-        admin::{
-            groups::{Commit, Commits},
-            topics::Setting,
-        },
+use crate::kafka::{
+    ACKS_MS, Brokers, Fault, Log, Side,
+    admin::{
+        groups::{Commit, Commits},
+        topics::Setting,
     },
-    replication::{ACKS_MS, Brokers, Fault, Side},
 };
 use pointsman_core::log::{
     Deletion, Stage,
@@ -253,7 +250,7 @@ fn is_unlifted(setting: &Setting) -> bool {
 
 /// As the leader of a partition has them.
 async fn settings(brokers: &mut Brokers, log: &Log) -> Result<Vec<Setting>, Fault> {
-    let (side, mut admin) = brokers.admin(brokers.side.leader(log)?).await?;
+    let (side, mut admin) = brokers.leader(log).await?;
     side.part(side.ask(admin.settings(from_ref(&log.0), None)).await?.pop().map(|(_, settings)| settings))
 }
 

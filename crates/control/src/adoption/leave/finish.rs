@@ -2,9 +2,8 @@
 
 use super::{checkpoint, unfit};
 use crate::{
-    kafka::{Admin, CallError, Connection},
+    kafka::{Admin, CallError, Connection, Fault, Side, within},
     live,
-    replication::{Fault, Side},
     state::{State, copies},
 };
 use pointsman_core::{
@@ -14,7 +13,6 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::{sync::Arc, time::Duration};
-use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// What follows the name of a chain's topic in those of its others.
@@ -71,15 +69,15 @@ impl Remains {
             }
         }
         let (mut any, server) = any?;
-        let seen = in_time(Admin::Broker(&mut any).observe(None)).await?;
+        let seen = within(DEADLINE, Admin::Broker(&mut any).observe(None)).await?;
         let address =
             |node| seen.brokers.iter().find(|(id, ..)| Some(*id) == node).map(|(_, address, _)| address);
-        let coordinator = in_time(Admin::Broker(&mut any).coordinator(COPY_GROUP)).await;
+        let coordinator = within(DEADLINE, Admin::Broker(&mut any).coordinator(COPY_GROUP)).await;
         // A cluster without this topic has no coordinator, and no checkpoint.
         let has_commits = seen.topics.iter().any(|topic| &*topic.name == "__consumer_offsets");
         if let Some(coordinator) = address(if has_commits { Some(coordinator?) } else { coordinator.ok() }) {
             let mut coordinator = live::open(&dialer, coordinator, DEADLINE).await?;
-            let commits = in_time(Admin::Broker(&mut coordinator).committed(COPY_GROUP)).await?;
+            let commits = within(DEADLINE, Admin::Broker(&mut coordinator).committed(COPY_GROUP)).await?;
             if let Some((topic, _)) = checkpoint::parse(commits).keys().next() {
                 return Err(CallError::Unanswered(format!(
                     "the clean copy of topic {topic} is unfinished: start Pointsman, and repeat that"
@@ -108,7 +106,9 @@ impl Remains {
         state: &State,
         topics: &[Arc<str>],
     ) -> Result<(), CallError> {
-        for (topic, settings) in in_time(Admin::Broker(broker).settings_with_defaults(topics)).await? {
+        for (topic, settings) in
+            within(DEADLINE, Admin::Broker(broker).settings_with_defaults(topics)).await?
+        {
             let mut chains = state.chains.values().filter_map(|chain| chain.one_log.as_ref());
             let known = chains.find_map(|logs| {
                 Some((*logs.ids.get(&self.side.cluster.name)?, logs.topics.ledger(&topic).ok()??))
@@ -147,10 +147,10 @@ impl Remains {
         for Adaptation { topic, name, intent, .. } in
             self.adaptations.iter().filter(|adaptation| !adaptation.is_needed)
         {
-            in_time(admin.alter(topic, &[(name, intent.as_deref())])).await?;
+            within(DEADLINE, admin.alter(topic, &[(name, intent.as_deref())])).await?;
         }
         for topic in &self.topics {
-            in_time(admin.delete(topic, 20_000)).await?;
+            within(DEADLINE, admin.delete(topic, 20_000)).await?;
         }
         Ok(())
     }
@@ -160,8 +160,4 @@ impl std::fmt::Debug for Remains {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_tuple("Remains").field(&self.topics).field(&self.adaptations).finish()
     }
-}
-
-async fn in_time<T>(request: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
-    timeout(DEADLINE, Box::pin(request)).await.map_err(|_| CallError::late(DEADLINE))?
 }

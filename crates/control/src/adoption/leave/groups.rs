@@ -5,12 +5,9 @@ use super::{
     site::{Site, retried},
     topics::Flaws,
 };
-use crate::{
-    kafka::{
-        Admin, Log, OwnClient,
-        admin::groups::{Commit, Commits},
-    },
-    replication::Fault,
+use crate::kafka::{
+    Admin, Fault, Log, OwnClient,
+    admin::groups::{Commit, Commits},
 };
 use pointsman_core::{access::reserved, log::OPEN};
 use pointsman_wire::ApiKey;

@@ -23,7 +23,7 @@ mod unfit;
 use crate::{
     clock::Clock,
     handle::{Handle, Request, served::ServedChain},
-    replication::Fault,
+    kafka::Fault,
 };
 use pointsman_core::snapshot::VirtualCluster;
 use report::{Order, Report};

@@ -1,7 +1,7 @@
 //! The checks that a clean copy is whole. Retention, compaction or an unclean leader election can damage it, also between two attempts.
 
 use super::site::Site;
-use crate::{kafka::Log, replication::Fault};
+use crate::kafka::{Fault, Log};
 use pointsman_core::log::copy::{Fetched, FetchedBatch};
 use std::ops::Range;
 

@@ -3,10 +3,8 @@
 use super::report::Report;
 use crate::{
     clock::Clock,
-    handle::Handle,
-    handle::served::ServedChain,
-    kafka::{Admin, Log, admin::groups::Commits},
-    replication::{Brokers, Fault, Side},
+    handle::{Handle, served::ServedChain},
+    kafka::{Brokers, Fault, Log, Side, admin::groups::Commits},
 };
 use pointsman_core::{
     cluster::forwarded::Fingerprint,
@@ -117,7 +115,7 @@ impl<'a> Site<'a> {
     /// What the cluster itself has of a group.
     pub(super) async fn committed(&mut self, group: &str) -> Result<Commits, Fault> {
         retried!(self, async {
-            let (side, mut admin) = coordinator(&mut self.brokers, group).await?;
+            let (side, mut admin) = self.brokers.group_coordinator(group).await?;
             side.ask(admin.committed(group)).await
         })
     }
@@ -125,7 +123,7 @@ impl<'a> Site<'a> {
     /// The coordinator refuses this while the group has members.
     pub(super) async fn commit(&mut self, group: &str, commits: &Commits) -> Result<(), Fault> {
         retried!(self, async {
-            let (side, mut admin) = coordinator(&mut self.brokers, group).await?;
+            let (side, mut admin) = self.brokers.group_coordinator(group).await?;
             side.cluster.topology.forwarded.get().inspect(|own| own.note(Fingerprint::of_commits(group)));
             match side.ask(admin.commit_in_parts(None, group, commits)).await {
                 Err(_) if side.members(&mut admin, group).await?.is_some() => Err(Fault::Lasting(format!(
@@ -176,10 +174,4 @@ async fn fetch(
     let unreadable =
         || brokers.side.transient(&format!("{}:{} cannot be read at offset {from}", log.0, log.1));
     Ok((fetched, next.ok_or_else(unreadable)?))
-}
-
-async fn coordinator<'a>(brokers: &'a mut Brokers, group: &str) -> Result<(&'a Side, Admin<'a>), Fault> {
-    let (side, mut any) = brokers.controller().await?;
-    let node = side.ask(any.coordinator(group)).await?;
-    brokers.admin(node).await
 }

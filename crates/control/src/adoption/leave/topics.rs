@@ -5,10 +5,7 @@ use super::{
     report::{TopicReport, TopicState},
     site::{self, Site},
 };
-use crate::{
-    kafka::Log,
-    replication::{Brokers, Fault},
-};
+use crate::kafka::{Brokers, Fault, Log};
 use pointsman_core::log::{self, ClusterId, OPEN, Places, Stage, copy::Original};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 

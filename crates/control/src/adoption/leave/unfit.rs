@@ -2,10 +2,8 @@
 
 use super::{site, topics};
 use crate::{
-    kafka::Log,
-    replication::{Brokers, Fault, Side},
+    kafka::{Brokers, Fault, Log, Side},
     state::State,
-    watch::offsets::Asker,
 };
 use pointsman_core::{
     Now,
@@ -26,13 +24,7 @@ pub(super) fn side(name: &Arc<str>, dialer: Dialer, seen: &Observation) -> Side 
     let topology = Arc::new(TopologyCell::new(Default::default()));
     topology.merge(seen, Now::ZERO);
     let cluster = Cluster { name: name.clone(), bootstrap: Vec::new(), topology, ends: Arc::default() };
-    Side {
-        id: ClusterId(0),
-        cluster: cluster.into(),
-        dialer,
-        asker: Asker::detached(),
-        look_up: Arc::new(|_: &[Arc<str>]| ()),
-    }
+    Side::detached(cluster.into(), dialer)
 }
 
 /// A line for each.

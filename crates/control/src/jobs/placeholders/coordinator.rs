@@ -1,20 +1,20 @@
 //! How a placeholder reaches the coordinator of its group. One unanswered request must not use up its session.
 
 use crate::kafka::{
-    Admin, CallError, Connection,
+    Admin, CallError, Connection, Side,
     admin::groups::{Group, Protocol},
+    within,
 };
 use pointsman_core::{
-    cluster::{Cluster, topology::NodeId},
+    cluster::topology::NodeId,
     groups::members::Placeholder,
     limits::PLACEHOLDER_SESSION,
     support::error::{
         COORDINATOR_LOAD_IN_PROGRESS, GROUP_AUTHORIZATION_FAILED, NOT_COORDINATOR, REBALANCE_IN_PROGRESS,
     },
 };
-use pointsman_socket::Dialer;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Deadline of a step that no broker delays, such as a login.
 pub(super) const STEP: Duration = Duration::from_secs(3);
@@ -23,12 +23,6 @@ const ANSWER: Duration = Duration::from_secs(2);
 /// Kafka replaces a silent coordinator after 9 s by default, and the next one begins all sessions anew.
 const REPLACEMENT: Duration = Duration::from_secs(9);
 const RETRY: Duration = Duration::from_millis(100);
-
-/// The brokers of a cluster, with its dialer.
-pub(super) struct Brokers<'a> {
-    pub(super) cluster: &'a Cluster,
-    pub(super) dialer: Dialer,
-}
 
 /// A connection to the coordinator of a group.
 pub(super) struct Coordinator {
@@ -45,46 +39,26 @@ pub(super) enum Seen {
     Gone,
 }
 
-impl Brokers<'_> {
+impl Coordinator {
     /// Asks one broker after another, for as long as a placeholder lasts without a heartbeat. The one that has `failed` comes last.
-    pub(super) async fn coordinator(
-        &self,
+    pub(super) async fn find(
+        side: &Side,
         group: &str,
         mut failed: Option<NodeId>,
-    ) -> Result<Coordinator, CallError> {
+    ) -> Result<Self, CallError> {
         let until = Instant::now() + PLACEHOLDER_SESSION + failed.map_or(Duration::ZERO, |_| REPLACEMENT);
         loop {
-            let asked = self.listed_after(failed);
-            match self.ask(asked, group).await {
+            let asked = side.listed_after(failed);
+            match side.open_coordinator(asked, group, [STEP, ANSWER]).await {
                 Err(error) if !is_denied(&error) && Instant::now() < until => failed = Some(asked),
-                found => return found,
+                found => {
+                    return found.map(|(node, connection)| Self { connection, node, group: group.into() });
+                }
             }
             sleep(RETRY).await;
         }
     }
 
-    async fn ask(&self, asked: NodeId, group: &str) -> Result<Coordinator, CallError> {
-        let mut broker = self.open(asked).await?;
-        let node = within(ANSWER, Admin::Broker(&mut broker).coordinator(group)).await?;
-        let connection = if node == asked { broker } else { self.open(node).await? };
-        Ok(Coordinator { connection, node, group: group.into() })
-    }
-
-    pub(super) async fn open(&self, node: NodeId) -> Result<Connection, CallError> {
-        let address = self.cluster.topology.load().brokers.get(&node).map(|of| of.address.clone());
-        let address = address.ok_or_else(|| CallError::Unanswered("a broker has no address".into()))?;
-        within(STEP, Connection::open(&self.dialer, &address, STEP)).await
-    }
-
-    /// The next listed broker in a circle, or -1.
-    pub(super) fn listed_after(&self, last: Option<NodeId>) -> NodeId {
-        let topology = self.cluster.topology.load();
-        let listed = topology.brokers.iter().filter(|(_, of)| of.listed).map(|(node, _)| *node);
-        listed.min_by_key(|node| (Some(*node) <= last, *node)).unwrap_or(-1)
-    }
-}
-
-impl Coordinator {
     pub(super) fn admin(&mut self) -> Admin<'_> {
         Admin::Broker(&mut self.connection)
     }
@@ -106,13 +80,6 @@ impl Coordinator {
             _ => Ok(Seen::Gone),
         }
     }
-}
-
-pub(super) async fn within<T>(
-    patience: Duration,
-    step: impl Future<Output = Result<T, CallError>>,
-) -> Result<T, CallError> {
-    timeout(patience, step).await.unwrap_or_else(|_| Err(CallError::Unanswered("no answer in time".into())))
 }
 
 pub(super) fn is_denied(error: &CallError) -> bool {

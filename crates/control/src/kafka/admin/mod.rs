@@ -1,6 +1,6 @@
 //! The requests that Pointsman makes for itself, with typed answers. Each file has one subject.
 //!
-//! Nothing here retries or has a deadline: each caller sets its own. Topics are named by name, never by id.
+//! Nothing here retries or has a deadline: callers take one from `client/`. Topics are named by name, never by id.
 
 pub(crate) mod access;
 pub(crate) mod groups;

@@ -1,8 +1,9 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{
-    Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, Side, View,
+use crate::{
+    kafka::Side,
+    replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, View},
 };
 use pointsman_core::{
     Now,

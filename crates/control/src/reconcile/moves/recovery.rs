@@ -1,7 +1,10 @@
 //! Between the fence of a failover and its logs, a standby with a journal replays that.
 
 use super::super::{chain::Chain, context::Context, effects::Effects, events::Event};
-use crate::replication::{Copier, Recovered, Recovery, Side};
+use crate::{
+    kafka::Side,
+    replication::{Copier, Recovered, Recovery},
+};
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     log::ReplayStage,

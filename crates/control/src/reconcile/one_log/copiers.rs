@@ -9,7 +9,8 @@ use super::super::{
 };
 use crate::{
     clock::Clock,
-    replication::{Around, Copier, Request, Share, Side, View},
+    kafka::Side,
+    replication::{Around, Copier, Request, Share, View},
 };
 use pointsman_core::{
     Now,

@@ -4,13 +4,10 @@
 
 mod plan;
 
-use super::{
-    brokers::Brokers,
-    link::{Fault, Link},
-};
+use super::link::{Fault, Link};
 use crate::{
     access::clusters::{LocalPrincipals, QuotaDifference, acl_text},
-    kafka::admin::ANY,
+    kafka::{Brokers, admin::ANY},
     live::rights::listed,
 };
 use plan::{Action, Rules, Seen};

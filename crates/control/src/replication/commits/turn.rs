@@ -1,11 +1,11 @@
 //! The turn of one group: reads its commits on both clusters, and carries out their steps.
 
 use super::{
-    coordinators::{Coordinators, DELETED},
     plan::{Plan, read, stamped},
+    write::{DELETED, write},
 };
 use crate::{
-    kafka::{CallError, Log, admin::groups::Commits},
+    kafka::{CallError, Coordinators, Log, admin::groups::Commits},
     replication::{journal::gate, link::Fault},
 };
 use pointsman_core::{
@@ -185,7 +185,7 @@ impl Turn<'_> {
 
     /// Returns whether the active cluster has taken them. It refuses while the group has members.
     async fn write_source(&mut self, writes: Commits) -> bool {
-        matches!(self.source.write(self.plan.link, self.plan.group, writes).await, Ok(Ok(())))
+        matches!(write(self.source, self.plan.link, self.plan.group, writes).await, Ok(Ok(())))
     }
 
     fn end_correction(&mut self, on: ClusterId) {
@@ -287,7 +287,7 @@ impl Turn<'_> {
     async fn write_target(&mut self, writes: &Commits, found: &Commits) -> Result<(), Fault> {
         let Plan { link, group, .. } = self.plan;
         let answer =
-            if writes.is_empty() { Ok(()) } else { self.target.write(link, group, writes.clone()).await? };
+            if writes.is_empty() { Ok(()) } else { write(self.target, link, group, writes.clone()).await? };
         if !matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
             if let Blockers::Since(_) = self.known.members {
                 self.known.members = Blockers::None;

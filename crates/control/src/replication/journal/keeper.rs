@@ -6,9 +6,9 @@ use super::{
     topic::{INDEX, Partition},
     writer::{self, may_write},
 };
-use crate::replication::{
-    brokers::Brokers,
-    link::{Fault, Link, RETRY, RETRY_STOPPED, Vote},
+use crate::{
+    kafka::Brokers,
+    replication::link::{Fault, Link, RETRY, RETRY_STOPPED, Vote},
 };
 use pointsman_core::Now;
 use std::sync::Arc;

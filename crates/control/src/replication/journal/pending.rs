@@ -1,12 +1,9 @@
 //! The group offsets of open transactions, on their way to the standby. No coordinator shows them, so a planned switch needs the journal too.
 
-use super::{
-    super::offsets::{ByGroup, Coordinators},
-    topic::{INDEX, Partition},
-};
+use super::topic::{INDEX, Partition};
 use crate::{
     kafka::{
-        Log,
+        ByGroup, Coordinators, Log,
         admin::groups::{Commit, Commits},
     },
     replication::{
@@ -79,9 +76,7 @@ pub(in crate::replication) async fn write(
             side.ask(coordinator.add_group(name, producer, group)).await?;
         }
         for (group, commits) in translated(&link, &offsets, &found, true) {
-            let (side, mut any) = target.brokers.controller().await?;
-            let node = side.ask(any.coordinator(&group)).await?;
-            let (side, mut coordinator) = target.brokers.admin(node).await?;
+            let (side, mut coordinator) = target.brokers.group_coordinator(&group).await?;
             side.ask(coordinator.commit_in_transaction(name, producer, &group, &commits)).await?;
         }
     }

@@ -7,10 +7,12 @@ mod records;
 mod transactions;
 
 use super::topic::{INDEX, Partition};
-use crate::replication::{
-    Producers,
-    brokers::Brokers,
-    link::{Around, Fault, Link, RETRY, Request, Side},
+use crate::{
+    kafka::Brokers,
+    replication::{
+        Producers,
+        link::{Around, Fault, Link, RETRY, Request, Side},
+    },
 };
 use pointsman_core::{
     limits::REPLAY_WRITERS,

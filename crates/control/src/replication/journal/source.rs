@@ -2,11 +2,8 @@
 
 use super::IDLE;
 use crate::{
-    kafka::{CallError, Log, admin::records::Results},
-    replication::{
-        brokers::Brokers,
-        link::{Fault, Link},
-    },
+    kafka::{Brokers, CallError, Log, admin::records::Results},
+    replication::link::{Fault, Link},
     tasks::Tasks,
 };
 use pointsman_core::{
@@ -19,7 +16,6 @@ use std::{
 };
 use tokio::{
     sync::watch,
-    task::JoinSet,
     time::{sleep, timeout},
 };
 
@@ -30,7 +26,7 @@ type Wanted = BTreeMap<i32, Vec<(Log, i64)>>;
 
 pub(super) struct Source {
     link: Arc<Link>,
-    each: BTreeMap<i32, Brokers>,
+    brokers: Brokers,
     /// Where further records wake the writer.
     ends: watch::Sender<Wanted>,
     watched: BTreeSet<i32>,
@@ -39,30 +35,36 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn new(link: &Arc<Link>) -> Self {
-        let (each, ends, watched) = Default::default();
-        Self { link: link.clone(), each, ends, watched, tasks: link.around.tasks.child() }
+        let (ends, watched) = Default::default();
+        Self {
+            link: link.clone(),
+            brokers: Brokers::new(&link.source),
+            ends,
+            watched,
+            tasks: link.around.tasks.child(),
+        }
     }
 
     /// One Fetch to each leader, all at once. The partitions of a silent one are left out. `is_probe`: their records do not matter.
     pub(super) async fn fetch(&mut self, wanted: Vec<(Log, i64)>, is_probe: bool) -> Results<Fetched> {
-        let (wanted, mut fetches, mut found) = (self.by_leader(wanted), JoinSet::new(), Results::new());
+        let (wanted, mut found) = (self.link.source.by_leader(wanted), Results::new());
         let bytes =
             if is_probe { [1; 2] } else { [COPY_PARTITION_BYTES, COPY_FETCH_BYTES / wanted.len().max(4)] };
         let bytes = bytes.map(|bytes| i32::try_from(bytes).unwrap_or(i32::MAX));
-        for (node, wanted) in wanted {
-            let mut brokers = self.each.remove(&node).unwrap_or_else(|| Brokers::new(&self.link.source));
-            fetches.spawn(timeout(
-                self.link.timeout() / 2,
-                Box::pin(async move {
-                    let (side, mut admin) = brokers.admin(node).await?;
-                    let answers = side.ask(admin.fetch(&wanted, bytes, false)).await?;
-                    Ok::<_, Fault>((node, brokers, answers))
-                }),
-            ));
-        }
-        while let Some(ended) = fetches.join_next().await {
-            let Ok(Ok(Ok((node, brokers, answers)))) = ended else { continue };
-            self.each.insert(node, brokers);
+        let deadline = self.link.timeout() / 2;
+        let mut fetches = self.brokers.fan_out(wanted, |mut brokers, node, wanted| async move {
+            let fetch = async {
+                let (side, mut admin) = brokers.admin(node).await?;
+                side.ask(admin.fetch(&wanted, bytes, false)).await
+            };
+            let answers = timeout(deadline, fetch).await.ok().and_then(Result::ok);
+            if answers.is_none() {
+                brokers.close();
+            }
+            (brokers, answers)
+        });
+        while let Some(ended) = fetches.next().await {
+            let Ok(Some(answers)) = ended else { continue };
             found.extend(answers.into_iter().map(|(log, answer)| (log, answer.map(Fetched::from))));
         }
         found
@@ -84,21 +86,11 @@ impl Source {
 
     /// A Fetch that waits cannot be ended early, so each broker has a task for that.
     pub(super) fn watch(&mut self, ends: Vec<(Log, i64)>) {
-        let ends = self.by_leader(ends);
+        let ends = self.link.source.by_leader(ends);
         for node in ends.keys().filter(|node| self.watched.insert(**node)) {
             self.tasks.spawn(Box::pin(watch_broker(self.link.clone(), *node, self.ends.subscribe())));
         }
         self.ends.send_replace(ends);
-    }
-
-    fn by_leader(&self, all: Vec<(Log, i64)>) -> Wanted {
-        let mut wanted = Wanted::new();
-        for (log, offset) in all {
-            if let Ok(node) = self.link.source.leader(&log) {
-                wanted.entry(node).or_default().push((log, offset));
-            }
-        }
-        wanted
     }
 }
 

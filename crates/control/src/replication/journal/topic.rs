@@ -3,16 +3,13 @@
 use crate::{
     clock::Clock,
     kafka::{
-        Admin, CallError, Log,
+        ACKS_MS, Admin, Brokers, CallError, Log,
         admin::{
             offsets::{END, START},
             topics::NewTopic,
         },
     },
-    replication::{
-        brokers::{ACKS_MS, Brokers},
-        link::{Fault, Link, Side},
-    },
+    replication::link::{Fault, Link, Side},
 };
 use bytes::Bytes;
 use pointsman_core::{

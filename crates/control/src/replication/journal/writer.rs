@@ -9,11 +9,8 @@ use super::{
     topic::{CHECKPOINT_EVERY, DATA, INDEX, Partition},
 };
 use crate::{
-    kafka::{CallError, Log},
-    replication::{
-        brokers::Brokers,
-        link::{Fault, Link},
-    },
+    kafka::{Brokers, CallError, Log},
+    replication::link::{Fault, Link},
 };
 use pointsman_core::{
     Now,

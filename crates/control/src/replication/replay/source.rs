@@ -1,9 +1,8 @@
 //! What the active cluster has of the open transactions.
 
 use crate::{
-    kafka::{Log, admin::transactions::Ongoing},
+    kafka::{Brokers, Log, admin::transactions::Ongoing},
     replication::{
-        brokers::Brokers,
         journal::pending,
         link::{Fault, Link, Owner},
     },

@@ -3,11 +3,8 @@
 use super::source::{Found, Tail};
 use crate::{
     clock::Clock,
-    kafka::{CallError, Log},
-    replication::{
-        brokers::{ACKS_MS, Brokers},
-        link::{Fault, Link, RETRY, denied},
-    },
+    kafka::{ACKS_MS, Brokers, CallError, Log},
+    replication::link::{Fault, Link, RETRY, denied},
 };
 use pointsman_core::{
     limits::{REPLAY_WINDOW, REPLAY_WRITERS},

@@ -2,9 +2,8 @@
 
 use super::Standby;
 use crate::{
-    kafka::{Log, admin::transactions::Ongoing},
+    kafka::{Brokers, Log, admin::transactions::Ongoing},
     replication::{
-        brokers::Brokers,
         journal::topic::{INDEX, Partition},
         link::{Fault, RETRY},
         replay::shows_whole_transactions,

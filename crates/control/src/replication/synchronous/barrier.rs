@@ -3,18 +3,15 @@
 //! The requests of a transaction may have passed any instance, or a former process. So the active cluster is asked, and no memory.
 
 use super::{
-    super::{
-        markers::{await_markers, last_commit},
-        offsets::{ByGroup, Coordinators},
-    },
+    super::markers::{await_markers, last_commit},
     Standby,
 };
 use crate::{
     kafka::{
-        Log,
+        Brokers, ByGroup, Coordinators, Log,
         admin::{groups::Commits, offsets::END},
     },
-    replication::{brokers::Brokers, link::Fault},
+    replication::link::Fault,
 };
 use pointsman_core::log::synchronous::{Job, Need};
 use std::sync::Arc;

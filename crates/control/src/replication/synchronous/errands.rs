@@ -3,13 +3,13 @@
 use super::{Standby, barrier::Barrier, until};
 use crate::{
     kafka::{
-        CallError, Log,
+        ByGroup, Call, CallError, Coordinators, Log,
         admin::groups::{Commit, Commits},
     },
     replication::{
         commits::Plan,
         link::{Fault, Side, Vote},
-        offsets::{ByGroup, Call, Coordinators, position},
+        offsets::position,
     },
 };
 use pointsman_core::{

@@ -2,11 +2,8 @@
 
 use super::{Standby, adoption, until};
 use crate::{
-    kafka::{CallError, Log},
-    replication::{
-        brokers::{Brokers, THROTTLED},
-        link::{Fault, Vote},
-    },
+    kafka::{Brokers, CallError, Log, THROTTLED},
+    replication::link::{Fault, Vote},
 };
 use pointsman_core::log::{
     Rule,

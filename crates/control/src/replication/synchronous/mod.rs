@@ -22,9 +22,8 @@ mod watch;
 use super::{
     link::{Fault, Link, Vote},
     markers,
-    offsets::{ByGroup, Coordinators},
 };
-use crate::kafka::{Log, admin::groups::Commits};
+use crate::kafka::{ByGroup, Coordinators, Log, admin::groups::Commits};
 
 use pointsman_core::{
     cluster::LogOffsets,

@@ -4,11 +4,13 @@
 //! mixes two.
 
 use super::{Standby, until};
-use crate::replication::{
-    brokers::Brokers,
-    journal::{IDLE, index::Appender},
-    link::{Fault, Vote},
-    markers::await_markers,
+use crate::{
+    kafka::Brokers,
+    replication::{
+        journal::{IDLE, index::Appender},
+        link::{Fault, Vote},
+        markers::await_markers,
+    },
 };
 use pointsman_core::log::{
     Rule,

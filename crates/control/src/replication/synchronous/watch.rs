@@ -2,9 +2,9 @@
 //! soon as the instance that writes it.
 
 use super::{Standby, until};
-use crate::replication::{
-    brokers::Brokers,
-    link::{Fault, Owner},
+use crate::{
+    kafka::Brokers,
+    replication::link::{Fault, Owner},
 };
 use pointsman_core::log::{
     Span,

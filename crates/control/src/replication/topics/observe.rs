@@ -1,8 +1,8 @@
 //! Reads what the rule for settings needs to know of a cluster's topics.
 
 use crate::{
-    kafka::admin::topics::Setting,
-    replication::{brokers::Brokers, link::Fault},
+    kafka::{Brokers, admin::topics::Setting},
+    replication::link::Fault,
 };
 use pointsman_core::log::{
     self,

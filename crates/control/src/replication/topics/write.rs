@@ -1,11 +1,8 @@
 //! Creates topics and changes their settings. A setting that a cluster refuses does not hold back the others.
 
 use crate::{
-    kafka::admin::topics::NewTopic,
-    replication::{
-        brokers::{ACKS_MS, Brokers},
-        link::Fault,
-    },
+    kafka::{ACKS_MS, Brokers, admin::topics::NewTopic},
+    replication::link::Fault,
 };
 use pointsman_core::log::settings::{Ledger, Verdicts, is_vital};
 

@@ -1,14 +1,14 @@
 //! The comparison of one partition: whether its copy is running, and which numbers both clusters should have.
 
 use super::{
-    super::{
-        brokers::Brokers,
-        link::{Fault, Link},
-    },
+    super::link::{Fault, Link},
     compare::{Counts, Outcome, Records, Rules, compare},
     reader::Reader,
 };
-use crate::{clock::Clock, kafka::Log};
+use crate::{
+    clock::Clock,
+    kafka::{Brokers, Log},
+};
 use pointsman_core::{
     log::{
         self, Places, Stage,

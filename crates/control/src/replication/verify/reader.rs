@@ -1,11 +1,11 @@
 //! The committed records of a partition on one cluster, by the numbers that clients see. Fillers and hidden offsets are left out.
 
 use super::{
-    super::{brokers::Brokers, link::Fault},
+    super::link::Fault,
     ATTEMPTS, PAUSE,
     compare::{Digest, Records},
 };
-use crate::kafka::Log;
+use crate::kafka::{Brokers, Log};
 use pointsman_core::log::{
     OPEN, Span,
     copy::{BadBatch, Fetched, is_filler},

@@ -1,9 +1,10 @@
 //! The rules of the comparison on logs in memory, and the life of a job.
 
 use super::{
-    Fault, Verifications,
+    Verifications,
     compare::{Digest, Outcome, Records, Rules, compare},
 };
+use crate::kafka::Fault;
 use pointsman_core::observe::replication::{
     FindingKind::{self, Changed, Extra, Missing},
     Verdict,

@@ -4,9 +4,9 @@ use super::Task;
 use crate::kafka::{
     Admin, CallError, Connection, Log,
     admin::offsets::{END, START},
+    client::asker::Wanted,
 };
 use pointsman_core::{
-    Now,
     cluster::LogOffsets,
     config::Address,
     limits::{ENDS_WAIT, OFFSETS_INTERVAL, OFFSETS_POLL},
@@ -20,19 +20,6 @@ use tokio::{
 
 /// Pause before the ends are compared. A follower needs about a millisecond to copy the last records and to say so.
 const PAUSE: Duration = Duration::from_millis(10);
-
-/// Which ends a switch needs.
-#[derive(Debug)]
-pub(super) enum Wanted {
-    /// Those of one poll.
-    Present,
-    /// See [`Asker::extents`](super::Asker::extents).
-    Extents,
-    /// See [`Asker::ends_beside`](super::Asker::ends_beside).
-    Beside { idle: BTreeSet<Arc<str>>, since: Now },
-    /// Those that two polls agree on. `quiet_since`: since when no produce has been in flight.
-    Settled { quiet_since: Option<Now> },
-}
 
 /// The logs that a broker was asked for, and the offsets that it has named, each with its index.
 type Answer = (Vec<Log>, Vec<(usize, i64)>);

@@ -5,9 +5,8 @@ use super::{
     in_parallel,
 };
 use crate::{
-    kafka::Log,
+    kafka::{Brokers, Log},
     replication::{
-        brokers::Brokers,
         link::{Change, Fault, Link},
         replay::{Transactions, send},
     },

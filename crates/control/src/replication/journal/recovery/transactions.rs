@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        super::offsets::{ByGroup, Coordinators, position, write_commits},
+        super::offsets::{position, write_commits},
         pending::{self, exists, obstacle, translated},
         topic::DATA,
     },
@@ -11,10 +11,9 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    kafka::admin::groups::Commits,
+    kafka::{Brokers, ByGroup, Coordinators, admin::groups::Commits},
     replication::{
         Producers,
-        brokers::Brokers,
         link::{Fault, Link, RETRY, denied},
         replay::init,
     },

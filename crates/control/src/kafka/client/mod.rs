@@ -1,0 +1,24 @@
+//! The client of one real cluster. It finds leaders and coordinators, keeps connections, and gives each request a deadline.
+//!
+//! | type | what it keeps |
+//! | --- | --- |
+//! | [`Side`] | what is known of the cluster. All tasks share it |
+//! | [`Brokers`] | the connections of one task |
+//! | [`Coordinators`] | those, and the coordinator of each group |
+//!
+//! It never resends a write. A [`Fault`] tells the caller whether a retry can help.
+
+pub(crate) mod asker;
+mod brokers;
+mod coordinators;
+mod fault;
+mod reads;
+mod side;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use brokers::{ACKS_MS, Brokers};
+pub(crate) use coordinators::{ByGroup, Call, Coordinators};
+pub(crate) use fault::Fault;
+pub(crate) use reads::THROTTLED;
+pub(crate) use side::{Side, within};

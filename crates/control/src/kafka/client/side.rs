@@ -1,0 +1,186 @@
+//! One cluster as its client knows it: who leads what, how long a request may take, and what an error means.
+
+use super::{asker::Asker, fault::Fault};
+use crate::kafka::{
+    Admin, CallError, Connection, Log,
+    admin::groups::{Group, Protocol},
+};
+use pointsman_core::{
+    cluster::{Cluster, NodeId},
+    config::Address,
+    limits::COPY_REQUEST,
+    log::ClusterId,
+};
+use pointsman_socket::Dialer;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::timeout;
+
+/// A cluster, with the handles of the tasks that watch it.
+#[derive(Clone)]
+pub(crate) struct Side {
+    pub(crate) id: ClusterId,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) dialer: Dialer,
+    pub(crate) asker: Asker,
+    pub(crate) look_up: Arc<LookUp>,
+}
+
+/// Polls the metadata of topics soon.
+type LookUp = dyn Fn(&[Arc<str>]) + Send + Sync;
+
+impl Side {
+    /// For work outside a chain's logs: its id means nothing, and it can request no polls. `dialer`: that of the cluster.
+    pub(crate) fn detached(cluster: Arc<Cluster>, dialer: Dialer) -> Self {
+        let look_up = Arc::new(|_: &[Arc<str>]| ());
+        Self { id: ClusterId(0), cluster, dialer, asker: Asker::detached(), look_up }
+    }
+
+    pub(crate) fn leader(&self, (topic, index): &Log) -> Result<i32, Fault> {
+        self.cluster
+            .topology
+            .load()
+            .leader(topic, *index)
+            .ok_or_else(|| self.transient("the partition has no leader"))
+    }
+
+    /// Each leader's parts, in their order. Partitions without a leader are left out.
+    pub(crate) fn by_leader<T>(
+        &self,
+        parts: impl IntoIterator<Item = (Log, T)>,
+    ) -> BTreeMap<NodeId, Vec<(Log, T)>> {
+        let mut led = BTreeMap::<NodeId, Vec<_>>::new();
+        for (log, part) in parts {
+            if let Ok(node) = self.leader(&log) {
+                led.entry(node).or_default().push((log, part));
+            }
+        }
+        led
+    }
+
+    /// −1: it is unknown.
+    pub(crate) fn leader_epoch(&self, (topic, index): &Log) -> i32 {
+        let topology = self.cluster.topology.load();
+        let partition = topology.topics.get(topic).zip(usize::try_from(*index).ok());
+        partition.and_then(|(topic, at)| topic.partitions.get(at)).map_or(-1, |partition| partition.epoch)
+    }
+
+    pub(crate) fn topic_id(&self, topic: &str) -> Option<uuid::Uuid> {
+        self.cluster.topology.load().topics.get(topic).map(|topic| topic.id)
+    }
+
+    /// The brokers that the cluster lists.
+    pub(crate) fn nodes(&self) -> Vec<i32> {
+        self.cluster
+            .topology
+            .load()
+            .brokers
+            .iter()
+            .filter(|(_, of)| of.listed)
+            .map(|(node, _)| *node)
+            .collect()
+    }
+
+    /// The next listed broker in a circle, or −1.
+    pub(crate) fn listed_after(&self, last: Option<NodeId>) -> NodeId {
+        self.nodes().into_iter().min_by_key(|node| (Some(*node) <= last, *node)).unwrap_or(-1)
+    }
+
+    /// The controller, or else any listed broker, or −1.
+    pub(super) fn controller(&self) -> NodeId {
+        self.cluster.topology.load().controller.or_else(|| self.nodes().pop()).unwrap_or(-1)
+    }
+
+    pub(crate) fn address(&self, node: NodeId) -> Result<Address, CallError> {
+        let address = self.cluster.topology.load().address(node).cloned();
+        address.ok_or_else(|| CallError::Unanswered("a broker has no address".into()))
+    }
+
+    /// A new connection, which the caller keeps.
+    pub(crate) async fn open(&self, node: NodeId, deadline: Duration) -> Result<Connection, CallError> {
+        let address = self.address(node)?;
+        within(deadline, Connection::open(&self.dialer, &address, deadline)).await
+    }
+
+    /// The same to the coordinator that one broker names for a group. The deadlines are those of each login, and of the answer.
+    pub(crate) async fn open_coordinator(
+        &self,
+        asked: NodeId,
+        group: &str,
+        [login, answer]: [Duration; 2],
+    ) -> Result<(NodeId, Connection), CallError> {
+        let mut broker = self.open(asked, login).await?;
+        let node = within(answer, Admin::Broker(&mut broker).coordinator(group)).await?;
+        Ok((node, if node == asked { broker } else { self.open(node, login).await? }))
+    }
+
+    /// Gives a request its deadline.
+    pub(crate) fn ask<T>(
+        &self,
+        request: impl Future<Output = Result<T, CallError>>,
+    ) -> impl Future<Output = Result<T, Fault>> {
+        let request = Box::pin(request);
+        async {
+            timeout(COPY_REQUEST, request)
+                .await
+                .map_err(|_| self.transient("a broker does not answer"))?
+                .map_err(|error| self.fault(&error))
+        }
+    }
+
+    /// The part of a response about one partition.
+    pub(crate) fn part<T>(&self, part: Option<Result<T, CallError>>) -> Result<T, Fault> {
+        part.ok_or_else(|| self.transient("a response lacks the partition"))?
+            .map_err(|error| self.fault(&error))
+    }
+
+    /// A group of either protocol; `None`: it has no members.
+    pub(crate) async fn members(
+        &self,
+        coordinator: &mut Admin<'_>,
+        group: &str,
+    ) -> Result<Option<Group>, Fault> {
+        for protocol in [Protocol::Classic, Protocol::Heartbeat] {
+            let described = self.ask(coordinator.describe(protocol, &[group.to_owned()])).await?.pop();
+            if let Some(found) = described.and_then(Result::ok).filter(|found| !found.members.is_empty()) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) fn transient(&self, why: &str) -> Fault {
+        Fault::Transient(format!("{}: {why}", self.cluster.name))
+    }
+
+    pub(crate) fn fault(&self, error: &CallError) -> Fault {
+        let CallError::Code { code, api, text } = error else { return self.transient(&error.to_string()) };
+        let text = text
+            .as_ref()
+            .filter(|text| !text.is_empty())
+            .map(|text| format!(" ({text})"))
+            .unwrap_or_default();
+        let why = format!("{} answers {api} with error code {code}{text}", self.cluster.name);
+        let remedy = match code {
+            10 | 18 => "raise the topic's max.message.bytes and segment.bytes",
+            12 => "raise offset.metadata.max.bytes there",
+            28 => "raise max.message.bytes of __consumer_offsets there",
+            29..=31 => "give Pointsman's user that right there",
+            32 => "let the topic accept the records' timestamps",
+            17 | 40 | 44 => "make that cluster accept the topic and its settings",
+            50 => "raise transaction.max.timeout.ms there",
+            53 => "give Pointsman's user Write on the transactional id there",
+            87 => "a record is invalid there, for example because it has no key",
+            _ => return Fault::Transient(why),
+        };
+        Fault::Lasting(format!("{why}: {remedy}"))
+    }
+}
+
+/// Gives one or several requests a deadline of the caller's choice.
+pub(crate) fn within<T>(
+    deadline: Duration,
+    requests: impl Future<Output = Result<T, CallError>>,
+) -> impl Future<Output = Result<T, CallError>> {
+    let requests = Box::pin(requests);
+    async move { timeout(deadline, requests).await.map_err(|_| CallError::late(deadline))? }
+}
