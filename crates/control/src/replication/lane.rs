@@ -1,13 +1,14 @@
 //! A lane copies the partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
 
 use super::{
+    driver::{self, Addressed, Unpacked, Written},
     journal::gate,
     link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, free_later},
 };
-use crate::kafka::{ACKS_MS, Brokers, CallError, Log};
+use crate::kafka::{Brokers, CallError, Log};
 use pointsman_core::{
     Now,
-    limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
+    limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
     log::{
         self, ClusterId, OPEN, Places, Rule, Span,
         copy::{Cursor, Fetched, Packed, Packing},
@@ -21,7 +22,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::{sync::mpsc, task::spawn_blocking, time::sleep};
+use tokio::{sync::mpsc, time::sleep};
 use uuid::Uuid;
 
 /// How long a Fetch waits for records. Another partition joins the lane only after it.
@@ -35,8 +36,6 @@ pub(super) const FIRST_IDLE_AFTER: Duration = Duration::from_secs(2);
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// More bytes are packed on a thread of their own, so that no probe waits.
 const PACKED_INLINE: usize = 128 << 10;
-/// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
-pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, UNKNOWN_PRODUCER_ID];
 
 /// The lanes of a copier, by the cluster that they read, the node ids of their brokers, and their kind.
 #[derive(Default)]
@@ -417,19 +416,13 @@ impl Lane {
         let work: Vec<_> = fetched
             .into_iter()
             .filter_map(|(log, fetched)| {
-                self.partitions.get(&log).map(|of| (log, fetched, of.packing, of.rest))
+                let &Copying { rest, packing, .. } = self.partitions.get(&log)?;
+                Some(Unpacked { log, fetched, rest, packing, keeps_batches: true })
             })
             .collect();
-        let pack = move || {
-            Vec::from_iter(work.into_iter().map(|(log, fetched, packing, rest)| {
-                (log, packing.pack_keeping(&fetched, rest.real..rest.end, true))
-            }))
-        };
-        let all = if bytes <= PACKED_INLINE {
-            pack()
-        } else {
-            spawn_blocking(pack).await.map_err(|error| Fault::Lasting(error.to_string()))?
-        };
+        let all = driver::pack(work, bytes <= PACKED_INLINE)
+            .await
+            .map_err(|error| Fault::Lasting(error.to_string()))?;
         let mut waiting = BTreeMap::new();
         for (log, packed) in all {
             match packed {
@@ -442,28 +435,25 @@ impl Lane {
 
     /// Writes the next batches of each partition, as many as can be in flight.
     async fn write(&mut self, waiting: &mut BTreeMap<Log, Packed>) -> Result<(), Fault> {
-        let (mut requests, mut cursors) = (vec![Vec::new(); COPY_WINDOW], vec![Vec::new(); COPY_WINDOW]);
+        let mut windows = Vec::new();
         for (log, Packed { batches, .. }) in waiting {
-            for (at, (batch, after)) in self.partitions[log].cursor.window(batches).into_iter().enumerate() {
-                requests[at].push((log.clone(), batch));
-                cursors[at].push(after);
-                self.link.activity().note_sent(&log.0, log.1, after.offset);
+            let window = driver::window(log, self.partitions[log].cursor, batches);
+            for batch in &window {
+                self.link.activity().note_sent(&log.0, log.1, batch.after.offset);
             }
+            windows.push(window);
         }
-        requests.retain(|batches| !batches.is_empty());
         let (side, connection) = self.target.connection(self.nodes[1]).await?;
         let _writing = self.link.begin_write().await;
-        let answers = side.ask(connection.produce_all(&requests, ACKS_MS)).await?;
-        for ((batches, cursors), mut answer) in requests.into_iter().zip(cursors).zip(answers) {
-            for ((log, batch), cursor) in batches.into_iter().zip(cursors) {
-                let answer = answer.remove(&log);
-                match &answer {
-                    Some(Err(CallError::Code { code, .. })) => self.note_refusal(&log, *code, batch.len()),
-                    Some(Ok(offset)) => self.note_offset(&log, &batch, *offset, cursor),
-                    _ => {}
-                }
-                self.take_answer(&log, answer, cursor);
+        let all = side.ask(driver::produce(connection, windows)).await?;
+        for written in all {
+            let Addressed { log, bytes, after, .. } = &written.batch;
+            match &written.answer {
+                Some(Err(CallError::Code { code, .. })) => self.note_refusal(log, *code, bytes.len()),
+                Some(Ok(offset)) => self.note_offset(log, bytes, *offset, *after),
+                _ => {}
             }
+            self.take_answer(written);
         }
         Ok(())
     }
@@ -496,11 +486,12 @@ impl Lane {
         }
     }
 
-    /// `after`: the end of the copy with this batch.
-    fn take_answer(&mut self, log: &Log, answer: Option<Result<i64, CallError>>, after: Cursor) {
+    fn take_answer(&mut self, written: Written) {
+        let is_placed = written.is_placed();
+        let (log, after, answer) = (&written.batch.log, written.batch.after, written.answer);
         let Some(of) = self.partitions.get_mut(log) else { return };
-        if let Some(Err(CallError::Code { code, .. })) = &answer
-            && RUN_ENDED.contains(code)
+        if let Some(Err(error @ CallError::Code { code, .. })) = &answer
+            && driver::ends_run(error)
         {
             self.link.edit(log, |known| {
                 known.cursor = Some(match of.cursor.run {
@@ -510,7 +501,7 @@ impl Lane {
             });
         }
         match self.link.target.part(answer) {
-            Ok(offset) if offset == of.cursor.offset || !Rule::Placement.holds() => {
+            Ok(_) if is_placed || !Rule::Placement.holds() => {
                 let count = after.offset - of.cursor.offset;
                 of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
                 (of.cursor, of.active_at, of.idle_after) = (after, self.link.now(), IDLE_AFTER);

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `survey.rs` | runs the state machine of each partition, and carries out its steps. `topics.rs` prepares its topic |
 //! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
+//! | `driver.rs` | packs and writes batches, for lanes and for `migrate --copy` |
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `replay.rs` | takes open transactions along at a planned switch |
@@ -31,6 +32,7 @@ mod commits;
 mod coordinators;
 mod cuts;
 mod deletions;
+pub(crate) mod driver;
 mod ends;
 mod former;
 mod journal;
@@ -56,7 +58,6 @@ pub(crate) mod verify;
 
 pub(crate) use append_time::restore_append_time;
 pub(crate) use journal::{Recovered, Recovery};
-pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, View, Vote};
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;

@@ -1,10 +1,13 @@
 //! The connections of one task to the brokers of a cluster. Each request has a deadline.
 
 use super::{fault::Fault, side::Side};
-use crate::kafka::{Admin, Connection, Log};
+use crate::kafka::{Admin, CallError, Connection, Log};
 use pointsman_core::limits::COPY_REQUEST;
 use std::collections::BTreeMap;
-use tokio::task::{JoinError, JoinSet};
+use tokio::{
+    task::{JoinError, JoinSet},
+    time::timeout,
+};
 
 /// How long a leader may wait for its followers: less than [`COPY_REQUEST`].
 pub(crate) const ACKS_MS: i32 = 10_000;
@@ -88,6 +91,23 @@ impl Brokers {
             tasks.spawn(Box::pin(call(lent, node, part)));
         }
         InFlight { lender: self, tasks }
+    }
+
+    /// Gives `call` the connection to a broker, under one deadline with its login; `None`: that has passed. After a failure the
+    /// connection is closed without a reset, so a request may still arrive.
+    pub(crate) async fn exchange<T, F: Future<Output = Result<(T, Connection), CallError>>>(
+        &mut self,
+        node: i32,
+        call: impl FnOnce(Connection) -> F,
+    ) -> Option<Result<T, CallError>> {
+        let exchange = Box::pin(async {
+            let (address, kept) = (self.side.address(node)?, self.connections.remove(&node));
+            let connection = Connection::reopen(kept, &self.side.dialer, &address, COPY_REQUEST).await?;
+            let (answer, connection) = call(connection).await?;
+            self.connections.insert(node, connection);
+            Ok(answer)
+        });
+        timeout(COPY_REQUEST, exchange).await.ok()
     }
 
     /// Closes all connections. A request in flight must not reach its broker later, when clients may be writing there.

@@ -7,12 +7,12 @@
 //! ```
 //!
 //! A [`Copier`] serves one attempt, and may be dropped at any moment. The next one continues at the checkpoints. Its batches and
-//! places are those of a [replication](pointsman_core::log::copy).
+//! places are those of a [replication](pointsman_core::log::copy), and the same [`driver`] packs and writes them.
 
 pub(super) mod checkpoint;
-mod leaders;
 mod partition;
 mod source;
+mod transfer;
 
 use super::{
     Run,
@@ -26,9 +26,9 @@ use crate::{
     clock::Clock,
     handle::MigrationStep,
     kafka::{Log, admin::groups::Commits},
+    replication::driver,
 };
 use checkpoint::{Checkpoint, GROUP};
-use leaders::Leaders;
 use partition::{Partition, Topic};
 use pointsman_core::{
     groups::GroupPosition,
@@ -47,7 +47,8 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
-use tokio::{task::spawn_blocking, time::Instant};
+use tokio::time::Instant;
+use transfer::Transfer;
 
 /// If a round has reached the ends in this time, what was produced meanwhile is copied while produces are held.
 const SHORT_ROUND: Duration = Duration::from_millis(100);
@@ -62,7 +63,7 @@ pub(super) struct Copier {
     of: Arc<VirtualCluster>,
     chains: [ChainIndex; 2],
     source: Source,
-    target: Leaders,
+    target: Transfer,
     /// In the order of their topics and indexes.
     partitions: Vec<Partition>,
     rounds: usize,
@@ -75,7 +76,7 @@ impl Copier {
         [(from, source), (to, target)]: [(ChainIndex, &Requests); 2],
     ) -> Self {
         let (source, target) =
-            (Source::new(run, (of, from), source), Leaders::new(&target.cluster, &run.all.dialer));
+            (Source::new(run, (of, from), source), Transfer::new(&target.cluster, &run.all.dialer));
         Self { of: of.clone(), chains: [from, to], source, target, partitions: Vec::new(), rounds: 0 }
     }
 
@@ -285,46 +286,51 @@ impl Copier {
         Ok(())
     }
 
-    /// Packs on another thread, so that no probe waits for a codec.
-    async fn pack(&mut self, fetched: BTreeMap<Log, Fetched>) -> Result<(), Stop> {
-        let mut all = std::mem::take(&mut self.partitions);
-        let pack = move || all.iter_mut().try_for_each(|of| of.take(&fetched[&of.log])).map(|()| all);
-        self.partitions = spawn_blocking(pack).await.map_err(|why| Stop::Failed(why.to_string()))??;
-        Ok(())
+    async fn pack(&mut self, mut fetched: BTreeMap<Log, Fetched>) -> Result<(), Stop> {
+        let mut fetches = Vec::new();
+        for partition in &mut self.partitions {
+            let lacking = || Stop::Failed("the source returns no records".into());
+            let own = fetched.remove(&partition.log).ok_or_else(lacking)?;
+            fetches.push(partition.take_fetch(own));
+        }
+        let all = driver::pack(fetches, false).await.map_err(|why| Stop::Failed(why.to_string()))?;
+        self.partitions
+            .iter_mut()
+            .zip(all)
+            .try_for_each(|(partition, (_, packed))| partition.take_packed(packed))
     }
 
     /// Writes the fetched batches, a window of each partition at a time.
     async fn write(&mut self, run: &Run) -> Result<u64, Stop> {
         let mut written = 0;
         loop {
-            let (mut windows, mut expected) = (Vec::new(), Vec::new());
+            let (mut windows, mut ends) = (Vec::new(), Vec::new());
             for partition in &mut self.partitions {
-                let (batches, offsets) = partition.window();
-                if !batches.is_empty() {
-                    written += batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
-                    windows.push((partition.log.clone(), batches));
-                    expected.push((partition.log.clone(), offsets));
+                let window = partition.window();
+                if let Some(first) = window.first() {
+                    written += window.iter().map(|batch| batch.bytes.len() as u64).sum::<u64>();
+                    ends.push((partition.log.clone(), first.offset));
+                    windows.push((partition.log.clone(), window));
                 }
             }
             if windows.is_empty() {
                 return Ok(written);
             } else if run.is_in_fleet() {
-                self.check_alone(run, &expected).await?;
+                self.check_alone(run, &ends).await?;
             }
             let answers = self.target.produce(windows).await;
             run.needs_producer.store(self.target.has_ended_run, Relaxed);
-            let answers = answers?;
-            if let Some((log, _)) = expected.iter().find(|(log, offsets)| answers[log] != *offsets) {
+            let is_placed = answers?;
+            if let Some((log, _)) = ends.iter().find(|(log, _)| !is_placed[log]) {
                 return Err(overtaken(log));
             }
         }
     }
 
     /// Fails if another leader may have continued the copy. An instance that was stalled does not know of that one at once.
-    async fn check_alone(&mut self, run: &Run, expected: &[(Log, Vec<i64>)]) -> Result<(), Stop> {
+    async fn check_alone(&mut self, run: &Run, ends: &[(Log, i64)]) -> Result<(), Stop> {
         run.step(MigrationStep::CheckCopy).await?;
-        let ends: Vec<_> = expected.iter().map(|(log, offsets)| (log.clone(), offsets[0])).collect();
-        let found = self.target.fetch(ends.clone(), 1).await?;
+        let found = self.target.fetch(ends.to_vec(), 1).await?;
         ends.iter().find(|(log, end)| found[log].end > *end).map_or(Ok(()), |(log, _)| Err(overtaken(log)))
     }
 

@@ -4,11 +4,11 @@ use super::{checkpoint::Checkpoint, source::Original};
 use crate::{
     jobs::migration::job::{Stop, refuse},
     kafka::{Log, admin::groups::Commit},
+    replication::driver::{self, Unpacked, Window},
 };
-use bytes::Bytes;
 use pointsman_core::log::{
     OPEN, Span,
-    copy::{Cursor, Fetched, Packed, Packing, Run},
+    copy::{BadBatch, Cursor, Fetched, Packed, Packing, Run},
 };
 use std::{ops::Range, sync::Arc};
 
@@ -122,28 +122,31 @@ impl Partition {
         self.original.count(self.next().min(self.stable)..self.stable)
     }
 
-    /// Packs a fetch of [`Partition::rest`].
-    pub(super) fn take(&mut self, fetched: &Fetched) -> Result<(), Stop> {
+    /// Takes a fetch of [`Partition::rest`], and says how to pack it.
+    pub(super) fn take_fetch(&mut self, fetched: Fetched) -> Unpacked {
         let rest = self.rest();
-        let packing =
-            Packing { batch_bytes: self.topic.batch_bytes, longest_gap: self.at.places.longest_gap() };
-        self.pending =
-            packing.pack(fetched, rest.real..rest.end).map_err(|why| self.refusal(&why.to_string()))?;
-        self.pending.jump = self.pending.jump.map(|offset| rest.number(offset));
         if rest.end == OPEN {
             self.stable = rest.number(fetched.stable);
         }
+        let packing =
+            Packing { batch_bytes: self.topic.batch_bytes, longest_gap: self.at.places.longest_gap() };
+        Unpacked { log: self.log.clone(), fetched, rest, packing, keeps_batches: false }
+    }
+
+    /// Takes the batches of that fetch.
+    pub(super) fn take_packed(&mut self, packed: Result<Packed, BadBatch>) -> Result<(), Stop> {
+        self.pending = packed.map_err(|why| self.refusal(&why.to_string()))?;
+        self.pending.jump = self.pending.jump.map(|offset| self.rest().number(offset));
         Ok(())
     }
 
-    /// The next batches to write together, and the offsets that the target has to give them.
-    pub(super) fn window(&mut self) -> (Vec<Bytes>, Vec<i64>) {
-        let window = self.cursor().window(&mut self.pending.batches).into_iter();
-        let advance = |(batch, after): (Bytes, Cursor)| {
-            self.run = after.run;
-            (batch, std::mem::replace(&mut self.at.end, after.offset))
-        };
-        window.map(advance).unzip()
+    /// The next batches to write together.
+    pub(super) fn window(&mut self) -> Window {
+        let window = driver::window(&self.log, self.cursor(), &mut self.pending.batches);
+        if let Some(last) = window.last() {
+            (self.run, self.at.end) = (last.after.run, last.after.offset);
+        }
+        window
     }
 
     /// Passes the gap behind the written batches, if there is one.

@@ -1,6 +1,6 @@
 //! The chain that a copy reads. With one log, the spans of a topic may lie on any of its clusters.
 
-use super::leaders::Leaders;
+use super::transfer::Transfer;
 use crate::{
     jobs::migration::{Run, chain_checks, job::Stop, requests::Requests},
     kafka::Log,
@@ -15,7 +15,7 @@ pub(super) struct Source {
     /// As it was when the attempt began.
     chain: Chain,
     active: ClusterId,
-    leaders: BTreeMap<ClusterId, Leaders>,
+    transfers: BTreeMap<ClusterId, Transfer>,
     standbys: Vec<(ClusterId, Requests)>,
 }
 
@@ -35,8 +35,8 @@ impl Source {
         let (chain, standbys) = (of.chain(from).clone(), chain_checks::standbys(run, of, from));
         let active = chain.logs().map(|logs| logs.clusters.home).unwrap_or_default();
         let all = standbys.iter().map(|(id, standby)| (*id, standby)).chain([(active, requests)]);
-        let leaders = all.map(|(id, on)| (id, Leaders::new(&on.cluster, &run.all.dialer))).collect();
-        Self { chain, active, leaders, standbys }
+        let transfers = all.map(|(id, on)| (id, Transfer::new(&on.cluster, &run.all.dialer))).collect();
+        Self { chain, active, transfers, standbys }
     }
 
     /// `active`: the topic on the active cluster.
@@ -66,7 +66,7 @@ impl Source {
 
     /// The chain's number for one of its clusters.
     pub(super) fn cluster(&self, name: &str) -> Option<ClusterId> {
-        self.leaders.iter().find(|(_, of)| *of.cluster.name == *name).map(|(id, _)| *id)
+        self.transfers.iter().find(|(_, transfer)| transfer.cluster() == name).map(|(id, _)| *id)
     }
 
     /// Reads the beginnings of these spans.
@@ -76,10 +76,10 @@ impl Source {
         max_bytes: u64,
     ) -> Result<BTreeMap<Log, Fetched>, Stop> {
         let mut all = BTreeMap::new();
-        for (id, leaders) in &mut self.leaders {
+        for (id, transfer) in &mut self.transfers {
             let own = wanted.iter().filter(|(_, span)| span.cluster == *id);
             let offsets = own.map(|(log, span)| (log.clone(), span.real)).collect();
-            all.extend(leaders.fetch(offsets, max_bytes).await?);
+            all.extend(transfer.fetch(offsets, max_bytes).await?);
         }
         Ok(all)
     }
