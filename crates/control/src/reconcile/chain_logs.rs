@@ -12,6 +12,7 @@ mod preparation;
 mod readers;
 mod shared;
 mod switched;
+pub(super) mod votes;
 
 pub(crate) use preparation::{Forecast, Preparation};
 pub(crate) use switched::SwitchedLogs;

@@ -6,7 +6,7 @@
 //! | part | its state | its rules |
 //! | --- | --- | --- |
 //! | a chain | `chain.rs`, `chain_logs.rs`, `handover.rs` | `actions.rs`, `command.rs`, `slots.rs`, `moves/`, `one_log/`, `switch_points/` |
-//! | its copies | `chain_logs/places.rs`, `chain_logs/in_sync.rs` | `one_log/copiers.rs`, `one_log/synchronous.rs`, `one_log/exceptions.rs` |
+//! | its copies | `chain_logs/places.rs`, `chain_logs/in_sync.rs` | `chain_logs/votes.rs`, `one_log/copiers.rs`, `one_log/synchronous.rs`, `one_log/exceptions.rs` |
 //! | the fleet | `membership.rs` | `fleet/` |
 //! | the migration | `migration_progress.rs` | `moves/topics.rs` |
 //!

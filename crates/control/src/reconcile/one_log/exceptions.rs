@@ -6,9 +6,9 @@ use super::super::{
     context::Context,
     effects::{Effect, Effects},
 };
+use crate::replication::Vote;
 use pointsman_core::{
     failover::Command,
-    fleet::facts::Fact,
     limits::EXCEPTED_TOPICS,
     log::{
         ClusterId,
@@ -20,7 +20,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use tokio::sync::oneshot;
 
 /// Topics, each with a reason.
 type Behind = BTreeMap<Arc<str>, String>;
@@ -43,6 +42,14 @@ impl ChainLogs {
             Arc::make_mut(&mut self.topics).set_waiting(topic, None);
         }
         !released.is_empty()
+    }
+
+    /// Answers are to wait only for the topics that each awaited standby has.
+    pub(super) fn without_uncopied(&self, mut vote: Vote) -> Vote {
+        if let Vote::Topics(topics, TopicInput::Await, _) = &mut vote {
+            topics.retain(|topic| self.sync.members.awaited().all(|standby| self.is_copied(standby, topic)));
+        }
+        vote
     }
 
     /// Whether the last measurement has found a topic's copy on a standby complete. One that is gone has no flaw.
@@ -116,28 +123,7 @@ impl Chain {
         )
     }
 
-    /// Takes the vote of a copier on any instance.
-    pub(super) fn on_topics_behind(
-        &mut self,
-        cx: &Context<'_>,
-        (standby, term): (ClusterId, u32),
-        topics: Behind,
-    ) {
-        let (follows, is_known) = (cx.follows(), cx.others().all(|(_, report)| report.knows_partial_outages));
-        let Some(logs) = &mut self.one_log else { return };
-        let Some(journal) = logs.journal().filter(|_| follows) else {
-            return logs.sync.topics_behind.entry((standby, term)).or_default().extend(topics);
-        };
-        for (topic, why) in topics {
-            journal.note(if is_known {
-                Fact::TopicOverdue(term, standby.0, topic, why.into())
-            } else {
-                Fact::Overdue(term, standby.0, why.into())
-            });
-        }
-    }
-
-    /// On the leader: decides about those votes.
+    /// On the leader: decides about the topics that were reported behind.
     pub(super) fn except_topics(&mut self, cx: &Context<'_>) -> Effects {
         let is_known = cx.others().all(|(_, report)| report.knows_partial_outages);
         let Some(logs) = &mut self.one_log else { return Effects::NONE };
@@ -169,34 +155,6 @@ impl Chain {
             }
         }
         Effects::when(has_changed, [Effect::Hurry(cx.now()), Effect::Decide])
-    }
-
-    /// On the leader: takes a step of topics back into sync. The reply follows when all instances have it.
-    pub(super) fn include_topics(
-        &mut self,
-        cx: &Context<'_>,
-        topics: &[Arc<str>],
-        input: TopicInput,
-        reply: oneshot::Sender<u64>,
-    ) -> Effects {
-        let (Self { id, one_log: Some(logs), .. }, mut has_changed) = (self, false) else {
-            return Effects::NONE;
-        };
-        for topic in topics {
-            let is_due = input != TopicInput::Await
-                || logs.sync.members.awaited().all(|standby| logs.is_copied(standby, topic));
-            let transition = is_due
-                .then(|| logs.sync.members.step_topic(topic, input, cx.decisions.generation + 1))
-                .flatten();
-            if transition == Some(Transition::Joined) {
-                tracing::info!(virtual_cluster = id.name(), "topic {topic} is in sync");
-            }
-            has_changed |= transition.is_some();
-        }
-        if has_changed {
-            logs.sync.confirming.push((cx.decisions.generation + 1, reply));
-        }
-        Effects::when(has_changed, [Effect::Decide])
     }
 }
 

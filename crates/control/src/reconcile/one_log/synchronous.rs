@@ -2,6 +2,7 @@
 
 use super::super::{
     chain::Chain,
+    chain_logs::votes::{Ballot, DISAGREEMENT, VoteEffect},
     context::{Context, Local},
     effects::{Effect, Effects},
 };
@@ -11,7 +12,6 @@ use crate::{
 };
 use pointsman_core::{
     cluster::health::Standing,
-    fleet::facts::Fact,
     log::{
         ClusterId, Rule,
         standby::Flaw,
@@ -21,7 +21,6 @@ use pointsman_core::{
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-const DISAGREEMENT: &str = "the instances differ in their release, or in replication, copy or chain";
 const NO_QUORUM: &str = "it has no quorum";
 
 impl Chain {
@@ -194,43 +193,34 @@ impl Chain {
             .synchronous_scope()
             .filter(|_| !follows && self.may_change_set() && self.machine.term() == term);
         let Self { id, one_log: Some(logs), .. } = self else { return Effects::NONE };
-        let (journal, name, sync) = (logs.journal().filter(|_| follows), logs.name(standby), &mut logs.sync);
-        let (input, reply) = match (vote, scope) {
-            (Vote::Behind(why), _) => {
-                match journal {
-                    Some(journal) => journal.note(Fact::Overdue(term, standby.0, why.into())),
-                    None => drop(sync.behind.insert((standby, term), why)),
-                }
-                return Effects::NONE;
-            }
-            (Vote::TopicsBehind(topics), _) => {
-                self.on_topics_behind(cx, (standby, term), topics);
-                return Effects::NONE;
-            }
-            (Vote::Topics(topics, input, reply), Some(_)) => {
-                return self.include_topics(cx, &topics, input, reply);
-            }
-            (Vote::Await(_), _) if !agree => {
-                sync.reasons.insert(standby, DISAGREEMENT.into());
-                return Effects::NONE;
-            }
-            (Vote::Await(reply), Some(scope)) => (Input::Await { scope }, reply),
-            (Vote::InSync(generation, reply), Some(_)) => {
-                (Input::CaughtUp { generation, now_ms: Clock::unix_ms() }, reply)
-            }
-            _ => return Effects::NONE,
+        let (journal, name) = (logs.journal().filter(|_| follows), logs.name(standby));
+        let (vote, generation) = (logs.without_uncopied(vote), cx.decisions.generation + 1);
+        let ballot = Ballot {
+            names: [id.name(), &*name],
+            standby,
+            term,
+            generation,
+            scope,
+            is_agreed: agree,
+            knows_partial_outages: cx.others().all(|(_, report)| report.knows_partial_outages),
+            follows: journal.is_some(),
+            now_ms: Clock::unix_ms(),
         };
-        let generation = cx.decisions.generation + 1;
-        let Some(transition) = sync.members.step(standby, input, generation) else { return Effects::NONE };
-        if transition == Transition::Joined {
-            tracing::info!(virtual_cluster = id.name(), cluster = &*name, "the standby is in sync");
-            sync.reasons.remove(&standby);
-        }
-        Effects::of([Effect::Decide]).then(move |chain, _| {
-            if let Some(logs) = &mut chain.one_log {
-                logs.sync.confirming.push((generation, reply));
+        match logs.sync.on_vote(&ballot, vote) {
+            VoteEffect::None => Effects::NONE,
+            VoteEffect::Report(facts) => {
+                if let Some(journal) = journal {
+                    facts.into_iter().for_each(|fact| journal.note(fact));
+                }
+                Effects::NONE
             }
-        })
+            VoteEffect::Decide => Effects::of([Effect::Decide]),
+            VoteEffect::DecideAndConfirm(reply) => Effects::of([Effect::Decide]).then(move |chain, _| {
+                if let Some(logs) = &mut chain.one_log {
+                    logs.sync.confirming.push((generation, reply));
+                }
+            }),
+        }
     }
 
     /// In each round: lets standbys leave, and carries out what has been stored.
