@@ -24,3 +24,6 @@ pub mod traffic;
 
 /// A point in time: the monotonic duration since the process started. The caller reads the clock.
 pub type Now = std::time::Duration;
+
+/// The name of a topic, and the index of one of its partitions.
+pub type TopicPartition = (std::sync::Arc<str>, i32);

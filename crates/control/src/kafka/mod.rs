@@ -12,6 +12,3 @@ pub(crate) use client::{ACKS_MS, Brokers, ByGroup, Call, Coordinators, Fault, Si
 pub(crate) use connection::{CLIENT, Connection};
 pub use error::CallError;
 pub(crate) use own_client::OwnClient;
-
-/// The log of a partition: topic and partition.
-pub(crate) type Log = (std::sync::Arc<str>, i32);

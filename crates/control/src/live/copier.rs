@@ -4,18 +4,20 @@
 
 use super::{DEADLINE, Report, rights};
 use crate::kafka::{
-    Admin, CallError, Connection, Log,
+    Admin, CallError, Connection,
     admin::{
         offsets::{END, START},
         topics::NewTopic,
     },
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::topology::{Topology, is_cluster_local},
     config::{ChainConfig, ClusterConfig, Replication, VirtualClusterConfig},
     limits::COPY_PLAIN_BATCH,
     log::copy::{Fetched, Run},
     routes::ChainIndex,
+    support::error::{TOPIC_ALREADY_EXISTS, TOPIC_AUTHORIZATION_FAILED},
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, slice::from_ref, sync::Arc};
@@ -189,7 +191,7 @@ impl<'a> Member<'a> {
     }
 
     /// Whether the copier wrote the last batch of a log; `None`: it has no records.
-    async fn ends_with_copy(&mut self, log: &Log) -> Result<Option<bool>, CallError> {
+    async fn ends_with_copy(&mut self, log: &TopicPartition) -> Result<Option<bool>, CallError> {
         let mut admin = self.broker(self.topology.leader(&log.0, log.1)).await?;
         let (starts, ends) = (admin.poll(from_ref(log), START).await?, admin.poll(from_ref(log), END).await?);
         let unread = || CallError::Protocol(format!("{}-{} cannot be read", log.0, log.1));
@@ -215,8 +217,6 @@ impl<'a> Member<'a> {
 }
 
 fn creation_fault(code: i16) -> Option<String> {
-    const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
-    const TOPIC_ALREADY_EXISTS: i16 = 36;
     match code {
         // A running copier was faster.
         TOPIC_ALREADY_EXISTS => None,

@@ -13,7 +13,7 @@ pub(super) use plan::{Plan, entry};
 use super::link::{CommitNews, Fault, Link, Request, View};
 use crate::kafka::Coordinators;
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     fleet::facts::Fact,
     log::{ClusterId, Entry, Log},
 };
@@ -250,7 +250,7 @@ fn has_copy(log: &Log, standby: ClusterId) -> bool {
 }
 
 /// The entries of all groups on all clusters of the chain, by partition and group.
-pub(super) type Entries = BTreeMap<crate::kafka::Log, BTreeMap<String, Vec<(ClusterId, Entry)>>>;
+pub(super) type Entries = BTreeMap<TopicPartition, BTreeMap<String, Vec<(ClusterId, Entry)>>>;
 
 /// Reads them for the logs that are scattered.
 pub(super) async fn of_scattered_logs(link: &Link) -> Result<Entries, Fault> {

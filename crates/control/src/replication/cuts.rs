@@ -6,8 +6,9 @@ use super::{
     link::{Cut, Fault, Link, Request},
     partition::{Partition, Uncut},
 };
-use crate::kafka::{Brokers, Log, admin::offsets::Epochs};
+use crate::kafka::{Brokers, admin::offsets::Epochs};
 use pointsman_core::{
+    TopicPartition,
     fleet::facts::Fact,
     limits::COPY_PROBES,
     log::{self, Places, Rule},
@@ -21,7 +22,7 @@ const ROUND: usize = 2_000;
 
 /// A partition whose present leader has not been asked.
 struct Unchecked {
-    key: Log,
+    key: TopicPartition,
     log: log::Log,
     epochs: Epochs,
 }
@@ -51,7 +52,7 @@ pub(super) async fn run(link: Arc<Link>) {
 }
 
 /// Fails while the leader of this epoch may have cut a log before its open span.
-pub(super) fn exclude(link: &Link, key: &Log, epoch: i32) -> Result<(), Fault> {
+pub(super) fn exclude(link: &Link, key: &TopicPartition, epoch: i32) -> Result<(), Fault> {
     let log = link.log(key);
     let checked = link.partitions().get(key).and_then(|known| checked_epoch(known, &log));
     if log.can_be_cut() && checked.unwrap_or(-1) < epoch && is_watched(link, &key.0) {
@@ -66,7 +67,7 @@ pub(super) fn exclude(link: &Link, key: &Log, epoch: i32) -> Result<(), Fault> {
 pub(super) async fn exclude_at(
     link: &Link,
     brokers: &mut Brokers,
-    key: &Log,
+    key: &TopicPartition,
     number: i64,
 ) -> Result<(), Fault> {
     let (log, current) = (link.log(key), link.source.leader_epoch(key));
@@ -160,7 +161,12 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
 }
 
 /// `None`: it is another topic, or has to be checked again.
-async fn confirm(link: &Link, brokers: &mut Brokers, (key, log): (&Log, &log::Log), end: i64) -> Option<Cut> {
+async fn confirm(
+    link: &Link,
+    brokers: &mut Brokers,
+    (key, log): (&TopicPartition, &log::Log),
+    end: i64,
+) -> Option<Cut> {
     let start = brokers.offsets(from_ref(key)).await.remove(key)?.start;
     brokers.present_epoch(key).await.ok()?;
     let end_of_copy =

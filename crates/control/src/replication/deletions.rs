@@ -1,9 +1,9 @@
 //! Repeats on a standby what clients have deleted through Pointsman, as far as the active cluster shows it.
 
 use super::link::{Fault, Link, Request};
-use crate::kafka::{ACKS_MS, Brokers, Log};
+use crate::kafka::{ACKS_MS, Brokers};
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     limits::COPY_DELETION_WAIT,
     log::{Deletion, Rule},
 };
@@ -84,7 +84,7 @@ impl Deleter {
         let logs = (0..)
             .zip(view.logs.of(topic).unwrap_or_default())
             .filter(|(_, log)| log.places(link.target.id).is_some());
-        let copies: Vec<Log> = logs.map(|(index, _)| (topic.clone(), index)).collect();
+        let copies: Vec<TopicPartition> = logs.map(|(index, _)| (topic.clone(), index)).collect();
         let exists = link.source.cluster.topology.load().topics.contains_key(topic);
         if deletion == Deletion::Topic && (!exists || copies.is_empty()) {
             let is_read = exists
@@ -119,7 +119,7 @@ impl Deleter {
         Ok(())
     }
 
-    async fn delete_records(&mut self, copies: &[Log]) -> Result<(), Fault> {
+    async fn delete_records(&mut self, copies: &[TopicPartition]) -> Result<(), Fault> {
         let (link, mut sources, mut targets) =
             (&self.link, self.source.offsets(copies).await, self.target.offsets(copies).await);
         if copies.iter().any(|key| link.log(key).is_scattered()) {

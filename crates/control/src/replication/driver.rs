@@ -6,24 +6,25 @@
 //!
 //! It keeps no state and never resends a batch. The caller decides what to fetch, and what follows an error.
 
-use crate::kafka::{ACKS_MS, CallError, Connection, Log, admin::records::Results};
+use crate::kafka::{ACKS_MS, CallError, Connection, admin::records::Results};
 use bytes::Bytes;
 use pointsman_core::{
+    TopicPartition,
     limits::COPY_WINDOW,
     log::{
         Span,
         copy::{BadBatch, Batch, Cursor, Fetched, Packed, Packing},
     },
-    rules::transactions::UNKNOWN_PRODUCER_ID,
+    support::error::{INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID},
 };
 use tokio::task::{JoinError, spawn_blocking};
 
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
-const RUN_ENDED: [i16; 3] = [45, 47, UNKNOWN_PRODUCER_ID];
+const RUN_ENDED: [i16; 3] = [OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID];
 
 /// A fetch of one partition, and how to pack it.
 pub(crate) struct Unpacked {
-    pub(crate) log: Log,
+    pub(crate) log: TopicPartition,
     pub(crate) fetched: Fetched,
     /// What is left of the span that is being copied.
     pub(crate) rest: Span,
@@ -34,7 +35,7 @@ pub(crate) struct Unpacked {
 
 /// A batch for one offset of the target.
 pub(crate) struct Addressed {
-    pub(crate) log: Log,
+    pub(crate) log: TopicPartition,
     pub(crate) bytes: Bytes,
     pub(crate) offset: i64,
     /// The end of the copy with this batch.
@@ -62,7 +63,7 @@ impl Written {
 pub(crate) async fn pack(
     fetches: Vec<Unpacked>,
     is_small: bool,
-) -> Result<Vec<(Log, Result<Packed, BadBatch>)>, JoinError> {
+) -> Result<Vec<(TopicPartition, Result<Packed, BadBatch>)>, JoinError> {
     let one = |Unpacked { log, fetched, rest, packing, keeps_batches }| {
         (log, packing.pack_keeping(&fetched, rest.real..rest.end, keeps_batches))
     };
@@ -71,7 +72,7 @@ pub(crate) async fn pack(
 }
 
 /// Takes the next window out of `batches`. `cursor`: the end of the copy.
-pub(crate) fn window(log: &Log, cursor: Cursor, batches: &mut Vec<Batch>) -> Window {
+pub(crate) fn window(log: &TopicPartition, cursor: Cursor, batches: &mut Vec<Batch>) -> Window {
     let mut next = cursor.offset;
     let address = |(bytes, after): (Bytes, Cursor)| {
         let offset = std::mem::replace(&mut next, after.offset);

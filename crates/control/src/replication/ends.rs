@@ -1,8 +1,7 @@
 //! Where the logs of a standby end when its copy has ended. Clients wait meanwhile, so idle partitions cost no work.
 
 use super::link::{Link, Partition};
-use crate::kafka::Log;
-use pointsman_core::{cluster::LogOffsets, fleet::InUse, observe::replication::CopyState};
+use pointsman_core::{TopicPartition, cluster::LogOffsets, fleet::InUse, observe::replication::CopyState};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads them. `elsewhere`: what other instances have in use; `None`: any topic.
@@ -35,7 +34,10 @@ pub(super) fn note_poll(link: &Link) -> usize {
 }
 
 /// The partitions that have none of these ends. A topic that has all is passed over.
-pub(super) fn lacking(all: &BTreeMap<Log, Partition>, ends: &LogOffsets) -> Vec<(Log, Partition)> {
+pub(super) fn lacking(
+    all: &BTreeMap<TopicPartition, Partition>,
+    ends: &LogOffsets,
+) -> Vec<(TopicPartition, Partition)> {
     let (mut found, mut next) = (Vec::new(), all.last_key_value());
     while let Some((last @ (topic, index), _)) = next {
         let (first, end) = ((topic.clone(), 0), ends.in_topic(topic));
@@ -55,7 +57,8 @@ mod tests {
     #[test]
     fn every_partition_without_an_end_is_found() {
         let logs = Vec::from_iter(["a", "b", "c"].into_iter().flat_map(|t| [0, 1].map(|i| (t.into(), i))));
-        let all = BTreeMap::from_iter(logs.iter().map(|log: &Log| (log.clone(), Partition::default())));
+        let all =
+            BTreeMap::from_iter(logs.iter().map(|log: &TopicPartition| (log.clone(), Partition::default())));
         for bits in 0..1 << logs.len() {
             let (mut ends, mut expected) = (LogOffsets::default(), BTreeSet::new());
             for (at, log) in logs.iter().enumerate() {

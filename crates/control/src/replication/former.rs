@@ -6,10 +6,13 @@ use super::{
     link::{Change, Fault, Link, RETRY_STOPPED, Request, Side},
     topics::{Reach, Topics},
 };
-use crate::kafka::{ACKS_MS, Brokers, CallError, Log};
-use pointsman_core::log::{
-    self, Places, Span,
-    copy::{Batch, Cursor, Packing, Run},
+use crate::kafka::{ACKS_MS, Brokers, CallError};
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        self, Places, Span,
+        copy::{Batch, Cursor, Packing, Run},
+    },
 };
 use std::{collections::BTreeMap, ops::Range, slice::from_ref, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
@@ -22,7 +25,7 @@ struct Refiller {
     link: Arc<Link>,
     from: Brokers,
     to: Brokers,
-    copies: BTreeMap<Log, Progress>,
+    copies: BTreeMap<TopicPartition, Progress>,
 }
 
 /// How far the copy of a partition is.
@@ -70,8 +73,9 @@ impl Refiller {
     }
 
     /// The partitions without a copy, by topic. A table has taken its records along.
-    fn due(&mut self) -> BTreeMap<Arc<str>, Vec<Log>> {
-        let (view, [from, to], mut due) = (self.link.view(), self.sides(), BTreeMap::<_, Vec<Log>>::new());
+    fn due(&mut self) -> BTreeMap<Arc<str>, Vec<TopicPartition>> {
+        let (view, [from, to], mut due) =
+            (self.link.view(), self.sides(), BTreeMap::<_, Vec<TopicPartition>>::new());
         let left = view.logs.iter().take_while(|_| view.share.leads).filter(|(topic, logs)| {
             logs.first().is_some_and(|log| log.open().cluster.is_foreign())
                 && !view.copy.excludes(topic)
@@ -89,7 +93,7 @@ impl Refiller {
         due
     }
 
-    async fn copy_topic(&mut self, topic: &Arc<str>, partitions: &[Log]) -> Result<(), Fault> {
+    async fn copy_topic(&mut self, topic: &Arc<str>, partitions: &[TopicPartition]) -> Result<(), Fault> {
         let (link, [from, to]) = (self.link.clone(), self.sides().map(|side| side.id));
         if !link.view().exclusive.contains(&to) {
             return Err(Fault::Lasting(format!("another chain uses {} too", self.to.side.cluster.name)));
@@ -132,7 +136,7 @@ impl Refiller {
     }
 
     /// The partition must be empty there, or end with an earlier copy.
-    async fn check_unused(&mut self, key: &Log) -> Result<(), Fault> {
+    async fn check_unused(&mut self, key: &TopicPartition) -> Result<(), Fault> {
         let offsets = offsets(&mut self.to, key).await?;
         if offsets.is_empty() {
             return Ok(());
@@ -149,7 +153,7 @@ impl Refiller {
 
     async fn copy_partition(
         &mut self,
-        (key, log): (&Log, &log::Log),
+        (key, log): (&TopicPartition, &log::Log),
         progress: &mut Progress,
         batch_bytes: usize,
     ) -> Result<(), Fault> {
@@ -179,7 +183,12 @@ impl Refiller {
         Ok(())
     }
 
-    async fn write(&mut self, key: &Log, batch: Batch, progress: &mut Progress) -> Result<(), Fault> {
+    async fn write(
+        &mut self,
+        key: &TopicPartition,
+        batch: Batch,
+        progress: &mut Progress,
+    ) -> Result<(), Fault> {
         let (link, size, mut after) = (&self.link, batch.bytes.len(), progress.cursor);
         let batches = [(key.clone(), after.append(batch.bytes, batch.count, batch.has_fillers))];
         let (side, mut admin) = self.to.leader(key).await?;
@@ -220,7 +229,7 @@ impl Progress {
     }
 }
 
-async fn offsets(brokers: &mut Brokers, key: &Log) -> Result<Range<i64>, Fault> {
+async fn offsets(brokers: &mut Brokers, key: &TopicPartition) -> Result<Range<i64>, Fault> {
     let found = brokers.offsets(from_ref(key)).await.remove(key);
     found.ok_or_else(|| brokers.side.transient("no leader reports the partition's offsets"))
 }

@@ -2,9 +2,8 @@
 
 use super::link::{Link, Owner, Partition, RETRY};
 use super::topics::{Reach, Topics};
-use crate::kafka::Log;
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
     log::{
         self, OPEN, Places, ReplayedTails, Rule, Stage,
@@ -86,7 +85,7 @@ pub(super) async fn caught_up(
         loop {
             let copied = acknowledged_ends(&link);
             let (_, ends) = tokio::join!(link.source.asker.present_ends(), link.target.asker.extents());
-            let is_lost = |((topic, index), copied): &(Log, i64)| {
+            let is_lost = |((topic, index), copied): &(TopicPartition, i64)| {
                 ends.get(topic, *index).is_some_and(|end| end < *copied)
             };
             if let Some(((topic, index), _)) = copied.into_iter().find(is_lost) {
@@ -182,7 +181,7 @@ pub(super) fn first_lacking(link: &Link, reads: i64) -> Option<(String, bool)> {
 }
 
 /// Where the lanes of all instances take their copies to end. They notice a loss only at their next check.
-fn acknowledged_ends(link: &Link) -> Vec<(Log, i64)> {
+fn acknowledged_ends(link: &Link) -> Vec<(TopicPartition, i64)> {
     let partitions = link.partitions();
     let copying =
         partitions.iter().filter(|(_, partition)| matches!(partition.owner, Owner::Lane | Owner::Peer));
@@ -202,7 +201,7 @@ pub(super) fn replaced_copy(link: &Link) -> Option<Arc<str>> {
 }
 
 /// Only the machine can tell whether records that the standby has deleted had expired.
-fn is_start_checked(link: &Link, log: &Log, partition: &Partition) -> bool {
+fn is_start_checked(link: &Link, log: &TopicPartition, partition: &Partition) -> bool {
     let checked = match partition.seen_start {
         (start, since) if partition.owner == Owner::Peer && link.now() >= since + START_CHECKED_AFTER => {
             start
@@ -261,7 +260,7 @@ fn first_behind(link: &Link, tails: &ReplayedTails) -> Option<String> {
     first
 }
 
-fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
+fn measure(link: &Link, marks: &mut BTreeMap<TopicPartition, Marks>) -> CopyProgress {
     let (now, mut before, mut topics, mut is_ready) =
         (link.now(), std::mem::take(marks), Vec::new(), link.is_up());
     let (source, logs, plain) =
@@ -339,7 +338,7 @@ impl Standing {
     /// `start` and `end`: of the log on the active cluster.
     fn of(
         link: &Link,
-        (key, log): (&Log, &log::Log),
+        (key, log): (&TopicPartition, &log::Log),
         (partition, common): (&Partition, Common),
         [start, end]: [Option<i64>; 2],
     ) -> Self {
@@ -394,7 +393,7 @@ impl Standing {
     }
 
     /// Whether no switch waits for it: it has no copy, and will get none without an operator. Its records stay on their cluster.
-    fn is_left_out(&self, link: &Link, key: &Log) -> bool {
+    fn is_left_out(&self, link: &Link, key: &TopicPartition) -> bool {
         self.evidence.needs_operator
             && matches!(self.evidence.stage, Stage::Absent | Stage::FirstCopy)
             && link.target.leader(key).is_ok()

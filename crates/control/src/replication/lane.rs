@@ -5,16 +5,16 @@ use super::{
     journal::gate,
     link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, free_later},
 };
-use crate::kafka::{Brokers, CallError, Log};
+use crate::kafka::{Brokers, CallError};
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
     log::{
         self, ClusterId, OPEN, Places, Rule, Span,
         copy::{Cursor, Fetched, Packed, Packing},
         standby::Policy,
     },
-    rules::transactions::UNKNOWN_PRODUCER_ID,
+    support::error::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
 use std::{
@@ -49,7 +49,7 @@ struct Kind {
     is_transactional: bool,
 }
 
-type Entrance = mpsc::UnboundedSender<(Log, Copying)>;
+type Entrance = mpsc::UnboundedSender<(TopicPartition, Copying)>;
 
 /// A partition in a lane.
 pub(super) struct Copying {
@@ -83,7 +83,7 @@ pub(super) struct Checked {
 }
 
 impl Checked {
-    fn holds(&self, link: &Link, key @ (topic, _): &Log, log: &log::Log) -> bool {
+    fn holds(&self, link: &Link, key @ (topic, _): &TopicPartition, log: &log::Log) -> bool {
         link.source.leader_epoch(key) <= self.epoch
             && link.policies().get(topic).is_none_or(|policy| *policy == self.policy)
             && !link.has_lost_start(key, log, self.start)
@@ -99,7 +99,7 @@ impl Copying {
     }
 
     /// Releases the answers that wait for what is copied.
-    fn mark(&self, link: &Link, log: &Log) {
+    fn mark(&self, link: &Link, log: &TopicPartition) {
         if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| self.is_synchronous) {
             marks.set(&(log.clone(), self.ids[0]), self.rest.first, true);
         }
@@ -121,9 +121,9 @@ struct Lane {
 
     source: Brokers,
     target: Brokers,
-    partitions: BTreeMap<Log, Copying>,
+    partitions: BTreeMap<TopicPartition, Copying>,
     /// Those that it leaves out of its fetches.
-    idle: BTreeMap<Log, Copying>,
+    idle: BTreeMap<TopicPartition, Copying>,
     /// The reads of the ends that they were compared with, and when they are checked next.
     idle_compared: i64,
     idle_due: Now,
@@ -134,7 +134,12 @@ struct Lane {
 }
 
 impl Lanes {
-    pub(super) fn add(&mut self, link: &Arc<Link>, log: &Log, copying: Copying) -> Result<(), Fault> {
+    pub(super) fn add(
+        &mut self,
+        link: &Arc<Link>,
+        log: &TopicPartition,
+        copying: Copying,
+    ) -> Result<(), Fault> {
         let holder = link.side(copying.rest.cluster)?;
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
         let (kind, batch_bytes) = (copying.kind(link, &log.0), Some(copying.packing.batch_bytes));
@@ -176,7 +181,7 @@ impl Drop for Lane {
 }
 
 impl Lane {
-    async fn run(mut self, mut added: mpsc::UnboundedReceiver<(Log, Copying)>) {
+    async fn run(mut self, mut added: mpsc::UnboundedReceiver<(TopicPartition, Copying)>) {
         loop {
             if self.partitions.is_empty() && self.idle.is_empty() {
                 self.source.close();
@@ -231,7 +236,7 @@ impl Lane {
     }
 
     /// The next check then gives their topics to another lane.
-    fn note_transactions(&mut self, fetched: &[(Log, Fetched)]) {
+    fn note_transactions(&mut self, fetched: &[(TopicPartition, Fetched)]) {
         let watched =
             fetched.iter().filter(|((topic, _), _)| !self.kind.is_transactional && self.link.watches(topic));
         for ((topic, _), _) in watched.filter(|(_, fetched)| fetched.has_transaction()) {
@@ -242,7 +247,7 @@ impl Lane {
     }
 
     /// Leaves out the transactions that the journal does not have whole.
-    async fn await_journal(&mut self, fetched: &mut Vec<(Log, Fetched)>) {
+    async fn await_journal(&mut self, fetched: &mut Vec<(TopicPartition, Fetched)>) {
         let ends = fetched.iter().filter_map(|(log, fetched)| {
             let last = fetched.batches().ok()?.into_iter().rfind(|batch| batch.header.is_transactional())?;
             Some((log.clone(), self.partitions.get(log)?.rest.number(last.end())))
@@ -264,7 +269,7 @@ impl Lane {
     }
 
     /// Their producers may resend them after a failover.
-    fn note_batches(&self, fetched: &[(Log, Fetched)]) -> Result<(), Fault> {
+    fn note_batches(&self, fetched: &[(TopicPartition, Fetched)]) -> Result<(), Fault> {
         let is_noted = fetched.iter().all(|(log, fetched)| {
             self.partitions.get(log).is_none_or(|copying| {
                 copying.rest.end != OPEN || self.link.note_copied(log, &copying.rest, fetched)
@@ -274,7 +279,7 @@ impl Lane {
     }
 
     /// Returns the partitions with records.
-    async fn fetch(&mut self) -> Result<Vec<(Log, Fetched)>, Fault> {
+    async fn fetch(&mut self) -> Result<Vec<(TopicPartition, Fetched)>, Fault> {
         let (wanted, bytes) = (self.wanted(), self.fetch_bytes());
         if wanted.is_empty() || !Rule::Progress.holds() {
             sleep(Duration::from_millis(WAIT_MS.into())).await;
@@ -322,7 +327,7 @@ impl Lane {
         } else if std::mem::replace(compared, ends.reads()) != *compared {
             let ends = ends.all();
             let is_copied =
-                |(topic, index): &Log, of: &Copying| ends.get(topic, *index) == Some(of.rest.real);
+                |(topic, index): &TopicPartition, of: &Copying| ends.get(topic, *index) == Some(of.rest.real);
             self.partitions.extend(idle.extract_if(.., |log, of| !is_copied(log, of)));
             idle.extend(
                 self.partitions
@@ -333,7 +338,7 @@ impl Lane {
     }
 
     /// Brokers fill a response in the order of the request, so the partitions come first that have waited longest.
-    fn wanted(&self) -> Vec<(Log, i64)> {
+    fn wanted(&self) -> Vec<(TopicPartition, i64)> {
         let mut wanted = Vec::from_iter(&self.partitions);
         wanted.sort_by_key(|(_, of)| of.active_at);
         wanted.into_iter().map(|(log, of)| (log.clone(), of.rest.real)).collect()
@@ -363,7 +368,7 @@ impl Lane {
         let checks_idle = revisions != self.checked.0 || link.now() >= self.idle_due;
         self.checked = (revisions, link.now() + OFFSETS_INTERVAL);
         let view = link.view();
-        let stays = |log @ (topic, index): &Log, of: &mut Copying| {
+        let stays = |log @ (topic, index): &TopicPartition, of: &mut Copying| {
             let spans = link.log(log);
             let is_same = link.topic_ids(topic) == Some(of.ids)
                 && spans
@@ -410,9 +415,9 @@ impl Lane {
 
     async fn pack(
         &mut self,
-        fetched: Vec<(Log, Fetched)>,
+        fetched: Vec<(TopicPartition, Fetched)>,
         bytes: usize,
-    ) -> Result<BTreeMap<Log, Packed>, Fault> {
+    ) -> Result<BTreeMap<TopicPartition, Packed>, Fault> {
         let work: Vec<_> = fetched
             .into_iter()
             .filter_map(|(log, fetched)| {
@@ -434,7 +439,7 @@ impl Lane {
     }
 
     /// Writes the next batches of each partition, as many as can be in flight.
-    async fn write(&mut self, waiting: &mut BTreeMap<Log, Packed>) -> Result<(), Fault> {
+    async fn write(&mut self, waiting: &mut BTreeMap<TopicPartition, Packed>) -> Result<(), Fault> {
         let mut windows = Vec::new();
         for (log, Packed { batches, .. }) in waiting {
             let window = driver::window(log, self.partitions[log].cursor, batches);
@@ -459,7 +464,7 @@ impl Lane {
     }
 
     /// A producer that resends a batch after a failover has to find it, also if it lies behind its place.
-    fn note_offset(&self, log: &Log, batch: &[u8], offset: i64, after: Cursor) {
+    fn note_offset(&self, log: &TopicPartition, batch: &[u8], offset: i64, after: Cursor) {
         let around = &self.link.around;
         let Some((header, producers)) = BatchHeader::parse(batch).zip(around.producers.as_ref()) else {
             return;
@@ -472,7 +477,7 @@ impl Lane {
     }
 
     /// The active cluster has accepted this batch once, so the survey adapts the standby's settings to it.
-    fn note_refusal(&mut self, log: &Log, code: i16, bytes: usize) {
+    fn note_refusal(&mut self, log: &TopicPartition, code: i16, bytes: usize) {
         let Some(may_help) = self.link.refusals.note(&log.0, code, bytes, self.link.now()) else { return };
         if !self.link.view().share.leads {
             // The leader takes the partition over, and meets the same refusal.
@@ -523,7 +528,7 @@ impl Lane {
         }
     }
 
-    fn remove(&mut self, log: &Log, outcome: Result<(), Fault>) {
+    fn remove(&mut self, log: &TopicPartition, outcome: Result<(), Fault>) {
         self.partitions.remove(log);
         self.link.give_back(log, outcome);
     }

@@ -7,8 +7,9 @@ use super::{
     link::{Fault, Hold, Link, Request},
     partition::Order,
 };
-use crate::kafka::{ACKS_MS, Brokers, CallError, Log};
+use crate::kafka::{ACKS_MS, Brokers, CallError};
 use pointsman_core::{
+    TopicPartition,
     fleet::facts::Fact,
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
@@ -33,7 +34,7 @@ struct Deliverer {
 
 /// The late records of a partition on their way.
 struct Delivery {
-    log: Log,
+    log: TopicPartition,
     records: Box<dyn Owed>,
     /// They were compared with the active cluster's records before this number.
     compared: i64,
@@ -77,7 +78,7 @@ pub(super) async fn run(link: Arc<Link>) {
 
 impl Deliverer {
     /// Reads the late records, and compares them with all that the active cluster has got since.
-    async fn prepare(&mut self, log: &Log, order: Order) -> Result<Delivery, Fault> {
+    async fn prepare(&mut self, log: &TopicPartition, order: Order) -> Result<Delivery, Fault> {
         let Order { place, tail, is_table, .. } = order;
         let ids = self.link.around.producers.as_ref().map(|producers| producers.ids).unwrap_or_default();
         let mut records: Box<dyn Owed> = match tail {
@@ -129,7 +130,7 @@ impl Deliverer {
     }
 
     /// What stands for the term of a waiting topic's late batches. With a third cluster that is not certain.
-    fn waiting_term(&self, log: &Log, place: &Span) -> Option<u32> {
+    fn waiting_term(&self, log: &TopicPartition, place: &Span) -> Option<u32> {
         let (former, view) = (self.link.around.producers.as_ref()?.term.checked_sub(1)?, self.link.view());
         (view.topics.is_waiting(&log.0) && view.sides.len() == 2 && place.cluster == self.link.target.id)
             .then(|| RecentBatches::late(former))
@@ -308,7 +309,7 @@ impl Link {
     }
 }
 
-fn report_discarded(link: &Link, (topic, partition): &Log, offsets: &[i64]) {
+fn report_discarded(link: &Link, (topic, partition): &TopicPartition, offsets: &[i64]) {
     let Some((&first_offset, &last_offset)) = offsets.first().zip(offsets.last()) else { return };
     let (cluster, records) = (link.target.cluster.name.clone(), offsets.len());
     tracing::warn!(

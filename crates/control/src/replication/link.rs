@@ -5,9 +5,9 @@ pub(super) use crate::kafka::{Fault, Side};
 
 use super::refusals::Refusals;
 pub(crate) use super::requests::{Change, CommitNews, Cut, Hold, LedgerChange, Request, Vote};
-use crate::{clock::Clock, kafka::Log, tasks::Tasks};
+use crate::{clock::Clock, tasks::Tasks};
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     fleet::{
         Activity,
         facts::{Fact, Journal},
@@ -102,7 +102,7 @@ pub(crate) struct View {
     /// The clusters that have quorum and have listed their topics.
     pub(crate) up: Vec<ClusterId>,
     /// The unavailable partitions of the active cluster.
-    pub(crate) troubles: Arc<BTreeMap<Log, pointsman_core::cluster::availability::Trouble>>,
+    pub(crate) troubles: Arc<BTreeMap<TopicPartition, pointsman_core::cluster::availability::Trouble>>,
     /// They may soon cause a rescue.
     pub(crate) expects_rescue: bool,
     /// When clients last left each cluster, in milliseconds of Unix time.
@@ -155,7 +155,7 @@ pub(super) struct Link {
     pub(super) has_manifests: bool,
     /// It has ended with a write in flight.
     pub(super) has_cut_write: AtomicBool,
-    partitions: Mutex<BTreeMap<Log, Partition>>,
+    partitions: Mutex<BTreeMap<TopicPartition, Partition>>,
     /// Whether one of them has ever needed an operator.
     has_stopped: AtomicBool,
     activity: Mutex<Activity>,
@@ -242,7 +242,12 @@ impl Link {
     }
 
     /// Notes batches whose producers may resend them after a failover. Returns whether they may be copied.
-    pub(super) fn note_copied(&self, log: &Log, span: &Span, fetched: &log::copy::Fetched) -> bool {
+    pub(super) fn note_copied(
+        &self,
+        log: &TopicPartition,
+        span: &Span,
+        fetched: &log::copy::Fetched,
+    ) -> bool {
         let term = self.around.producers.as_ref().map_or(0, |producers| producers.term);
         self.around.recent.note((term, log), span, fetched, self.now())
     }
@@ -269,7 +274,7 @@ impl Link {
     }
 
     /// The open place of a partition, if a failover would serve the copy.
-    pub(super) fn whole_place(&self, log: &Log) -> Option<Span> {
+    pub(super) fn whole_place(&self, log: &TopicPartition) -> Option<Span> {
         self.log(log)
             .places(self.target.id)
             .filter(|places| places.stage() == Stage::Following)?
@@ -287,7 +292,7 @@ impl Link {
         [self.source.id, self.target.id].iter().all(|id| self.view().up.contains(id))
     }
 
-    pub(super) fn log(&self, (topic, index): &Log) -> log::Log {
+    pub(super) fn log(&self, (topic, index): &TopicPartition) -> log::Log {
         self.view().logs.get(topic, *index).cloned().unwrap_or_else(|| log::Log::new(self.source.id))
     }
 
@@ -298,7 +303,11 @@ impl Link {
     }
 
     /// Where a partition begins on each cluster: at `start` on the active one, and elsewhere as last polled. One that has left the chain has nothing.
-    pub(super) fn starts(&self, (topic, index): &Log, start: i64) -> impl Fn(ClusterId) -> i64 + Copy {
+    pub(super) fn starts(
+        &self,
+        (topic, index): &TopicPartition,
+        start: i64,
+    ) -> impl Fn(ClusterId) -> i64 + Copy {
         move |id| match id == self.source.id {
             true => start,
             false => self.side(id).map_or(log::OPEN, |of| of.cluster.ends.start(topic, *index).unwrap_or(0)),
@@ -306,7 +315,12 @@ impl Link {
     }
 
     /// Whether the standby has deleted records since it began at `checked`, and the active cluster still has some of them.
-    pub(super) fn has_lost_start(&self, key @ (topic, index): &Log, log: &log::Log, checked: i64) -> bool {
+    pub(super) fn has_lost_start(
+        &self,
+        key @ (topic, index): &TopicPartition,
+        log: &log::Log,
+        checked: i64,
+    ) -> bool {
         let start = |side: &Side| side.cluster.ends.start(topic, *index).unwrap_or(0);
         let first = || log.rest_from(0, self.starts(key, start(&self.source))).first;
         let own = start(&self.target);
@@ -323,7 +337,7 @@ impl Link {
         Some([id(&self.source)?, id(&self.target)?])
     }
 
-    pub(super) fn partitions(&self) -> MutexGuard<'_, BTreeMap<Log, Partition>> {
+    pub(super) fn partitions(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Partition>> {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -372,17 +386,17 @@ impl Link {
     }
 
     /// See [`Partition::alarm`].
-    pub(super) fn set_alarm(&self, log: &Log, alarm: Option<String>) {
+    pub(super) fn set_alarm(&self, log: &TopicPartition, alarm: Option<String>) {
         self.has_stopped.fetch_or(alarm.is_some(), Ordering::Relaxed);
         self.edit(log, |partition| partition.alarm = alarm);
     }
 
-    pub(super) fn edit(&self, log: &Log, edit: impl FnOnce(&mut Partition)) {
+    pub(super) fn edit(&self, log: &TopicPartition, edit: impl FnOnce(&mut Partition)) {
         self.partitions().get_mut(log).map(edit);
     }
 
     /// Whether this instance works on a partition.
-    pub(super) fn owns(&self, view: &View, log: &Log, of: &Partition) -> bool {
+    pub(super) fn owns(&self, view: &View, log: &TopicPartition, of: &Partition) -> bool {
         let places = || view.logs.get(&log.0, log.1)?.places(self.target.id);
         let is_steady = || {
             places().is_some_and(|places| matches!(places.stage(), Stage::FirstCopy | Stage::Following))
@@ -398,7 +412,7 @@ impl Link {
     }
 
     /// Whether answers wait until this instance has compared a copy with a new leader, whoever writes that copy.
-    pub(super) fn needs_check(&self, log: &Log) -> bool {
+    pub(super) fn needs_check(&self, log: &TopicPartition) -> bool {
         let Some((_, marks)) = self.synchronous.as_ref().filter(|_| self.covers(&log.0)) else {
             return false;
         };
@@ -408,25 +422,25 @@ impl Link {
     }
 
     /// The offset at which a partition ends on the standby, as last known.
-    pub(super) fn end_of_copy(&self, (topic, index): &Log, of: Option<&Partition>) -> Option<i64> {
+    pub(super) fn end_of_copy(&self, (topic, index): &TopicPartition, of: Option<&Partition>) -> Option<i64> {
         of.and_then(|of| Some(of.cursor?.offset)).or_else(|| self.target.cluster.ends.end(topic, *index))
     }
 
     /// The leader works on a partition for a while, whoever owns it. For the others it is unchecked meanwhile.
-    pub(super) fn take_over(&self, log: &Log) {
+    pub(super) fn take_over(&self, log: &TopicPartition) {
         self.edit(log, |of| of.taken_until = self.now() + TAKEN);
         self.due.notify_one();
     }
 
     /// See [`Fact::CopyWaits`].
-    pub(super) fn tell_fleet(&self, (topic, index): &Log, why: Option<&str>) {
+    pub(super) fn tell_fleet(&self, (topic, index): &TopicPartition, why: Option<&str>) {
         if let Some(facts) = &self.around.facts {
             facts.note(Fact::CopyWaits((self.target.id.0, topic.clone(), *index), why.map(Into::into)));
         }
     }
 
     /// Another instance cannot copy a partition. It repeats that after each attempt.
-    pub(super) fn note_stop(&self, log: &Log, why: &str) {
+    pub(super) fn note_stop(&self, log: &TopicPartition, why: &str) {
         if let Some(of) = self.partitions().get_mut(log).filter(|of| of.owner == Owner::Peer) {
             of.follow(&self.log(log), self.target.id);
             (of.fault, of.due) = (Some(Fault::Lasting(why.into())), self.now() + RETRY_STOPPED * 3 / 2);
@@ -441,12 +455,12 @@ impl Link {
     }
 
     /// The copy of a partition has got this far without a fault.
-    pub(super) fn advance(&self, log: &Log, cursor: Cursor) {
+    pub(super) fn advance(&self, log: &TopicPartition, cursor: Cursor) {
         self.edit(log, |of| (of.cursor, of.fault, of.failures) = (Some(cursor), None, 0));
     }
 
     /// Gives a partition to the survey: at once, or after a fault with a pause.
-    pub(super) fn give_back(&self, log: &Log, outcome: Result<(), Fault>) {
+    pub(super) fn give_back(&self, log: &TopicPartition, outcome: Result<(), Fault>) {
         let (cluster, (topic, partition)) = (&*self.target.cluster.name, log);
         let survey = if outcome.is_ok() { &self.due } else { &self.failed };
         self.edit(log, |of| {
@@ -513,7 +527,7 @@ pub(super) fn denied(link: &Link, name: &str) -> Fault {
 }
 
 /// Frees a large table when clients have gone on.
-pub(super) fn free_later<T: Send + 'static>(table: &mut BTreeMap<Log, T>) {
+pub(super) fn free_later<T: Send + 'static>(table: &mut BTreeMap<TopicPartition, T>) {
     if table.len() > MANY_PARTITIONS
         && let Ok(runtime) = Handle::try_current()
     {

@@ -1,9 +1,7 @@
 //! Questions about the markers of transactions on the active cluster. A coordinator answers a commit before it writes them.
 
-use crate::{
-    kafka::{Brokers, Log},
-    replication::link::Fault,
-};
+use crate::{kafka::Brokers, replication::link::Fault};
+use pointsman_core::TopicPartition;
 use std::{ops::Range, time::Duration};
 use tokio::time::sleep;
 
@@ -52,7 +50,7 @@ pub(super) async fn await_all_markers(brokers: &mut Brokers) -> Result<bool, Fau
 /// The offset behind the last commit marker among these offsets.
 pub(super) async fn last_commit(
     brokers: &mut Brokers,
-    log: &Log,
+    log: &TopicPartition,
     mut offsets: Range<i64>,
 ) -> Result<Option<i64>, Fault> {
     let mut found = None;

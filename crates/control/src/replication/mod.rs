@@ -62,13 +62,14 @@ pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Produ
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 
-use crate::{
-    clock::Clock,
-    kafka::{Log, Side},
-};
+use crate::{clock::Clock, kafka::Side};
 use link::Link;
 use pointsman_core::{
-    cluster::Cluster, cluster::LogOffsets, fleet::InUse, limits::ENDS_WAIT, log::ClusterId,
+    TopicPartition,
+    cluster::{Cluster, LogOffsets},
+    fleet::InUse,
+    limits::ENDS_WAIT,
+    log::ClusterId,
 };
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -136,7 +137,7 @@ impl Copier {
     }
 
     /// Takes a [`Fact::CopyWaits`](pointsman_core::fleet::facts::Fact::CopyWaits) of another instance.
-    pub(crate) fn learn(&self, standby: ClusterId, log: &Log, why: Option<&str>) {
+    pub(crate) fn learn(&self, standby: ClusterId, log: &TopicPartition, why: Option<&str>) {
         match why {
             _ if standby != self.0.target.id => {}
             Some(why) => self.0.note_stop(log, why),
@@ -145,7 +146,7 @@ impl Copier {
     }
 
     /// Takes a [`Fact::Cut`](pointsman_core::fleet::facts::Fact::Cut). This instance may not have known that leader, or its successor.
-    pub(crate) fn learn_cut(&self, active: ClusterId, log: &Log, first: i64, epoch: i32) {
+    pub(crate) fn learn_cut(&self, active: ClusterId, log: &TopicPartition, first: i64, epoch: i32) {
         let link = &self.0;
         if active == link.source.id && link.log(log).open().first == first {
             link.edit(log, |known| known.uncut = Some(partition::Uncut { first, epoch }));

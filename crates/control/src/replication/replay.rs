@@ -14,9 +14,9 @@ use super::{
     link::{Change, Fault, Link, Owner, Producers, RETRY, Request},
     listing,
 };
-use crate::kafka::{Brokers, Log};
+use crate::kafka::Brokers;
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     limits::REPLAY_BYTES,
     log::{OPEN, Places, Replay, ReplayedTails, Stage},
 };
@@ -144,7 +144,7 @@ async fn replay(
 impl Replayed {
     /// Whether its copier still runs, and each tail still follows its copy.
     pub(crate) fn is_intact(&self) -> bool {
-        let stage = |log: &Log| self.link.log(log).places(self.replay.to).map(Places::stage);
+        let stage = |log: &TopicPartition| self.link.log(log).places(self.replay.to).map(Places::stage);
         !self.link.around.tasks.stop.is_cancelled()
             && (self.link.around.has_permit)()
             && self.tails().all(|(log, first)| stage(&log) == Some(Stage::Void(first)))
@@ -157,7 +157,7 @@ impl Replayed {
     }
 
     /// Each with its first number.
-    fn tails(&self) -> impl Iterator<Item = (Log, i64)> + use<> {
+    fn tails(&self) -> impl Iterator<Item = (TopicPartition, i64)> + use<> {
         let all = self.replay.tails.iter().flat_map(|(topic, tails)| {
             tails.iter().map(|(index, numbers)| ((topic.clone(), *index), numbers.start))
         });

@@ -1,7 +1,9 @@
 //! What a copier asks of the reconcile loop.
 
-use crate::kafka::Log;
-use pointsman_core::log::{self, ClusterId, Places, Span, settings::Ledger};
+use pointsman_core::{
+    TopicPartition,
+    log::{self, ClusterId, Places, Span, settings::Ledger},
+};
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::oneshot;
 
@@ -69,7 +71,7 @@ impl Hold {
 /// New places of a partition on a standby.
 #[derive(Debug)]
 pub(crate) struct Change {
-    pub(crate) log: Log,
+    pub(crate) log: TopicPartition,
     /// The active cluster and the standby.
     pub(crate) clusters: [ClusterId; 2],
     /// The change is void if the log has other spans or places by now.
@@ -82,7 +84,7 @@ pub(crate) struct Change {
 /// See [`log::Log::after_cut`].
 #[derive(Debug)]
 pub(crate) struct Cut {
-    pub(crate) log: Log,
+    pub(crate) log: TopicPartition,
     /// The cut is void if the log has another open span by now.
     pub(crate) open: Span,
     pub(crate) copied: i64,

@@ -2,7 +2,7 @@
 //!
 //! Two instances may copy a partition for a moment. Sequences and the check of each offset cover that.
 
-use crate::kafka::Log;
+use pointsman_core::TopicPartition;
 use pointsman_wire::crc::crc32c;
 
 /// The instances that copy a chain.
@@ -44,7 +44,7 @@ impl Share {
     }
 
     /// All releases must compute the same.
-    pub(super) fn has(&self, (topic, index): &Log) -> bool {
+    pub(super) fn has(&self, (topic, index): &TopicPartition) -> bool {
         let weight = |instance: u32| {
             mix(mix(u64::from(instance) << 32 | u64::from(crc32c(topic.as_bytes())))
                 ^ u64::from(index.cast_unsigned()))

@@ -11,9 +11,9 @@ use super::{
     link::{Change, Fault, Link, Owner, Partition, RETRY, Request, View},
     topics::{Settings, Topics},
 };
-use crate::kafka::{Brokers, Log};
+use crate::kafka::Brokers;
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     log::{self, Deletion},
 };
 use questions::{Before, Next, Subject};
@@ -118,7 +118,7 @@ async fn rest(link: &Link, longest: Duration) {
 }
 
 /// Gives a partition to the survey or to another instance, and ends a pause whose cause has passed.
-fn assign(link: &Link, view: &View, log: &Log, partition: &mut Partition) {
+fn assign(link: &Link, view: &View, log: &TopicPartition, partition: &mut Partition) {
     let is_own = link.owns(view, log, partition);
     partition.peers_stop.take_if(|_| is_own);
     let owner = if is_own || link.needs_check(log) { Owner::Survey } else { Owner::Peer };
@@ -201,7 +201,7 @@ impl Survey {
         // In this order a copy cannot seem longer than its source.
         let (mut targets, mut sources) = (self.target.offsets(&due).await, self.source.offsets(&due).await);
         self.configure_round(&targets).await;
-        let stays_silent = |key: &Log| {
+        let stays_silent = |key: &TopicPartition| {
             !targets.contains_key(key)
                 && link.partitions().get(key).is_some_and(|known| known.failures == LISTED_AFTER)
         };
@@ -245,9 +245,9 @@ impl Survey {
     }
 
     /// Returns the partitions that are due, after it has created what the standby lacks of them.
-    async fn create_due(&mut self) -> Vec<Log> {
+    async fn create_due(&mut self) -> Vec<TopicPartition> {
         let is_due = |of: &Partition| of.owner == Owner::Survey && of.due <= self.begun;
-        let mut all: Vec<(Now, Log)> = self
+        let mut all: Vec<(Now, TopicPartition)> = self
             .link
             .partitions()
             .iter()
@@ -255,7 +255,7 @@ impl Survey {
             .map(|(log, of)| (of.due, log.clone()))
             .collect();
         all.sort();
-        let mut due: Vec<Log> = all.into_iter().take(ROUND).map(|(_, log)| log).collect();
+        let mut due: Vec<TopicPartition> = all.into_iter().take(ROUND).map(|(_, log)| log).collect();
         due.sort();
         let topics: BTreeSet<Arc<str>> = due.iter().map(|(topic, _)| topic.clone()).collect();
         for topic in topics {
@@ -272,7 +272,8 @@ impl Survey {
                 due.extract_if(.., |log| log.0 == topic)
                     .for_each(|log| self.link.give_back(&log, Err(fault.clone())));
             } else if let Err(fault) = self.topics.create(&topic).await {
-                let is_missing = |log: &mut Log| log.0 == topic && self.link.target.leader(log).is_err();
+                let is_missing =
+                    |log: &mut TopicPartition| log.0 == topic && self.link.target.leader(log).is_err();
                 due.extract_if(.., is_missing).for_each(|log| self.link.give_back(&log, Err(fault.clone())));
             }
         }
@@ -303,7 +304,7 @@ impl Survey {
         if changes.is_empty() {
             return;
         }
-        let keys: Vec<Log> = changes.iter().map(|change| change.log.clone()).collect();
+        let keys: Vec<TopicPartition> = changes.iter().map(|change| change.log.clone()).collect();
         let (reply, stored) = oneshot::channel();
         (self.link.around.ask)(Request::Change(changes, reply));
         let outcome = stored.await.map_err(|_| Fault::Transient("a switch is in progress".into()));

@@ -10,14 +10,14 @@ mod policies;
 use crate::{
     clock::Clock,
     kafka::{
-        Admin, CallError, Connection, Log,
+        Admin, CallError, Connection,
         admin::offsets::{END, Offsets, START},
         client::asker::{Asker, FinalEnds, Wanted},
     },
     tasks::Tasks,
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     cluster::{
         LogEndOffsets,
         topology::{NodeId, Topology, TopologyCell},
@@ -120,7 +120,7 @@ pub(crate) struct LeaderCheck {
 struct Broker {
     address: Address,
     /// The partitions that it leads. Those of a topic are adjacent.
-    logs: Arc<[Log]>,
+    logs: Arc<[TopicPartition]>,
     /// Where the next poll begins.
     next_end: usize,
     next_start: usize,
@@ -271,8 +271,8 @@ impl Task {
 }
 
 /// The partitions by their leader, without internal topics.
-fn led(topology: &Topology, ends: &LogEndOffsets) -> BTreeMap<NodeId, Vec<Log>> {
-    let mut led: BTreeMap<NodeId, Vec<Log>> = BTreeMap::new();
+fn led(topology: &Topology, ends: &LogEndOffsets) -> BTreeMap<NodeId, Vec<TopicPartition>> {
+    let mut led: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
     for topic in topology.topics.values().filter(|t| ends.tracks(&t.name)) {
         for (index, partition) in (0_i32..).zip(&topic.partitions).filter(|(_, p)| p.leader >= 0) {
             led.entry(partition.leader).or_default().push((topic.name.clone(), index));
@@ -294,7 +294,7 @@ async fn ask(
     broker: &Address,
     dialer: &Dialer,
     kept: Option<Connection>,
-    (ends, starts): (&[Log], &[Log]),
+    (ends, starts): (&[TopicPartition], &[TopicPartition]),
 ) -> Result<Answer, CallError> {
     let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
     let ends = Admin::Broker(&mut connection).poll(ends, END).await?;

@@ -4,10 +4,11 @@
 //! This needs nothing of the replication's own topics. It counts too few if timestamps do not rise with offsets.
 
 use crate::kafka::{
-    Admin, CallError, Connection, Log,
+    Admin, CallError, Connection,
     admin::offsets::{END, Found, MAX_TIMESTAMP, Reader},
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::topology::{Topology, checkpoints_source, is_internal},
     config::Address,
     limits::{CONNECT_TIMEOUT, OFFSETS_POLL},
@@ -55,9 +56,9 @@ pub(crate) async fn measure(source: &mut Leaders, target: &mut Leaders) -> Resul
     let newest = newest(&source.topology, target).await?;
     let lacking = lacking(source, &newest).await?;
     let times = newest.iter().filter(|(_, copy)| copy.timestamp >= 0);
-    let times: Vec<(Log, i64)> = times.map(|(log, copy)| (log.clone(), copy.timestamp)).collect();
+    let times: Vec<(TopicPartition, i64)> = times.map(|(log, copy)| (log.clone(), copy.timestamp)).collect();
     let originals = source.list(times).await?;
-    let copied = |(log, copy): (Log, Found)| {
+    let copied = |(log, copy): (TopicPartition, Found)| {
         let copied = match originals.get(&log).filter(|original| original.timestamp == copy.timestamp) {
             Some(original) => Copied::Shift(copy.offset.saturating_sub(original.offset)),
             None => Copied::Lacks(lacking.get(&log).copied().unwrap_or(0)),
@@ -68,7 +69,10 @@ pub(crate) async fn measure(source: &mut Leaders, target: &mut Leaders) -> Resul
 }
 
 /// The newest record of each partition on the target that the source has too.
-async fn newest(source: &Topology, target: &mut Leaders) -> Result<BTreeMap<Log, Found>, CallError> {
+async fn newest(
+    source: &Topology,
+    target: &mut Leaders,
+) -> Result<BTreeMap<TopicPartition, Found>, CallError> {
     let mut asked = Vec::new();
     for topic in source.topics.values().filter(|topic| is_copied(&topic.name)) {
         let copied = target.topology.topics.get(&topic.name).map_or(0, |copy| copy.partitions.len());
@@ -81,14 +85,14 @@ async fn newest(source: &Topology, target: &mut Leaders) -> Result<BTreeMap<Log,
 /// The offsets of each partition of the source from its first record on that is newer than `newest`.
 async fn lacking(
     source: &mut Leaders,
-    newest: &BTreeMap<Log, Found>,
-) -> Result<BTreeMap<Log, u64>, CallError> {
+    newest: &BTreeMap<TopicPartition, Found>,
+) -> Result<BTreeMap<TopicPartition, u64>, CallError> {
     let after =
         newest.iter().map(|(log, copy)| (log.clone(), copy.timestamp.saturating_add(1).max(0))).collect();
     let mut first = source.list(after).await?;
     first.retain(|_, first| first.offset >= 0);
     let ends = source.list(first.keys().map(|log| (log.clone(), END)).collect()).await?;
-    let records = |(log, first): (Log, Found)| {
+    let records = |(log, first): (TopicPartition, Found)| {
         let records =
             ends.get(&log).and_then(|end| u64::try_from(end.offset.saturating_sub(first.offset)).ok());
         (log, records.unwrap_or(0))
@@ -96,7 +100,7 @@ async fn lacking(
     Ok(first.into_iter().map(records).collect())
 }
 
-fn sum(lacking: &BTreeMap<Log, u64>) -> Lag {
+fn sum(lacking: &BTreeMap<TopicPartition, u64>) -> Lag {
     lacking.iter().fold(Lag::default(), |lag, ((topic, _), records)| Lag {
         records: lag.records.saturating_add(*records),
         worst: lag.worst.max((*records, topic.clone())),
@@ -127,8 +131,11 @@ impl Leaders {
     }
 
     /// Asks each partition for a time. The partitions of a topic must be adjacent.
-    async fn list(&mut self, times: Vec<(Log, i64)>) -> Result<BTreeMap<Log, Found>, CallError> {
-        let mut by_leader: BTreeMap<&Address, Vec<(Log, i64)>> = BTreeMap::new();
+    async fn list(
+        &mut self,
+        times: Vec<(TopicPartition, i64)>,
+    ) -> Result<BTreeMap<TopicPartition, Found>, CallError> {
+        let mut by_leader: BTreeMap<&Address, Vec<(TopicPartition, i64)>> = BTreeMap::new();
         for ((topic, index), time) in times {
             let leader = self.topology.leader(&topic, index).and_then(|node| self.topology.address(node));
             let leader =

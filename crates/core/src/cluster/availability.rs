@@ -7,11 +7,11 @@ mod tests;
 
 use super::{
     LogOffsets, NodeId,
-    complaints::{Complaint, TopicPartition, is_coordinator_log},
+    complaints::{Complaint, is_coordinator_log},
     topology::{Partition, Topology},
 };
 use crate::{
-    Now,
+    Now, TopicPartition,
     limits::{COMPLAINT_GAP, COMPLAINTS, FAILING_AFTER, KAFKA_HEALS, UNANSWERED},
 };
 use std::{

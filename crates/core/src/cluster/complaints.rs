@@ -1,18 +1,21 @@
 //! The partitions that clients have wanted in vain. Sessions add them on their error paths, and the control plane takes them every second.
 
-use crate::limits::COMPLAINTS;
+use crate::{
+    TopicPartition,
+    limits::COMPLAINTS,
+    support::error::{
+        KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND, REQUEST_TIMED_OUT,
+    },
+};
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Mutex, PoisonError},
 };
 
 /// The topic whose leaders coordinate groups.
 pub const GROUP_LOG: &str = "__consumer_offsets";
 /// The same for transactional ids.
 pub const TRANSACTION_LOG: &str = "__transaction_state";
-
-/// A topic and the index of a partition.
-pub type TopicPartition = (Arc<str>, i32);
 
 /// What a complaint proves. Each includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,10 +36,6 @@ impl Complaint {
     /// That of a broker's error for a batch. Sizes, rights, formats and sequence numbers are the client's own matter.
     pub fn of_produce(code: i16) -> Option<Self> {
         use crate::support::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
-        const REQUEST_TIMED_OUT: i16 = 7;
-        const NOT_ENOUGH_REPLICAS: i16 = 19;
-        const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
-        const KAFKA_STORAGE_ERROR: i16 = 56;
         match code {
             NOT_ENOUGH_REPLICAS | NOT_ENOUGH_REPLICAS_AFTER_APPEND => Some(Self::Replicas),
             LEADER_NOT_AVAILABLE | NOT_LEADER_OR_FOLLOWER | REQUEST_TIMED_OUT | KAFKA_STORAGE_ERROR => {

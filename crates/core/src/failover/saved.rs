@@ -1,7 +1,7 @@
 //! What of a machine survives a restart.
 
 use super::{Machine, PendingSwitch, Phase, Reason, Term};
-use crate::{Now, config::FailoverConfig};
+use crate::{Now, TopicPartition, config::FailoverConfig};
 use std::sync::Arc;
 
 /// What the state store keeps of a machine.
@@ -46,7 +46,7 @@ pub struct SavedRenewal {
     /// Those on the cluster.
     pub producer: (i64, i16),
     /// By partition: the client's sequence number that is 0 there.
-    pub begun: Vec<((Arc<str>, i32), i32)>,
+    pub begun: Vec<(TopicPartition, i32)>,
 }
 
 /// A member without topics, in one generation of its group.

@@ -3,7 +3,7 @@
 //! Tables note their changes here, without waiting for anything. The control plane sends them through etcd in batches, and applies
 //! those of other instances. To share something new, add a [`Fact`]. Instances skip facts that they do not know.
 
-use crate::{limits::FLEET_JOURNAL, traffic::sharing::Update};
+use crate::{TopicPartition, limits::FLEET_JOURNAL, traffic::sharing::Update};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -114,7 +114,7 @@ pub struct Correction {
     /// The generation in which the active cluster had taken over.
     pub generation: u64,
     /// Topic and partition; `None`: the group was deleted.
-    pub partition: Option<(Arc<str>, i32)>,
+    pub partition: Option<TopicPartition>,
     /// Where the group has gone back to; `None`: the offset was deleted.
     pub number: Option<i64>,
 }
@@ -142,7 +142,7 @@ pub type GroupMember = (Arc<str>, Box<str>, Box<str>);
 /// The number of a cluster in the logs of its chain, topic and partition.
 pub type ClusterPartition = (u16, Arc<str>, i32);
 /// A term, a producer id on its cluster, and a partition.
-pub type BatchSource = (u32, i64, (Arc<str>, i32));
+pub type BatchSource = (u32, i64, TopicPartition);
 /// The number of a batch's first record, with its producer epoch, its first sequence and its count of records.
 pub type CopiedBatch = (i64, (i16, i32, i32));
 

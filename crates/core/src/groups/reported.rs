@@ -1,7 +1,7 @@
 //! The positions that Pointsman reported to the members of a group (`positions: one_log`).
 
 use crate::{
-    Now,
+    Now, TopicPartition,
     log::{Member, Position},
 };
 use serde::{Deserialize, Serialize};
@@ -27,7 +27,7 @@ pub(crate) struct Reported {
 
 /// By topic and partition; and the partitions that may be on a siding.
 #[derive(Debug, Default)]
-pub(super) struct Positions(HashMap<Arc<str>, BTreeMap<i32, Reported>>, BTreeSet<(Arc<str>, i32)>);
+pub(super) struct Positions(HashMap<Arc<str>, BTreeMap<i32, Reported>>, BTreeSet<TopicPartition>);
 
 impl Positions {
     pub(super) fn get(&self, topic: &str, partition: i32) -> Option<Reported> {
@@ -91,6 +91,6 @@ impl Positions {
         let partitions: usize = self.0.values().map(BTreeMap::len).sum();
         self.0.len() * 2 * size_of::<(Arc<str>, BTreeMap<i32, Reported>)>()
             + partitions * 2 * size_of::<(i32, Reported)>()
-            + self.1.len() * 2 * size_of::<(Arc<str>, i32)>()
+            + self.1.len() * 2 * size_of::<TopicPartition>()
     }
 }

@@ -1,7 +1,7 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
 use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, switch::WATCHED};
-use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
+use crate::{TopicPartition, cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -109,7 +109,7 @@ impl ChainSwitch {
     }
 
     /// At a rescue `from` may still add to its unavailable partitions, and to those with a replayed transaction.
-    pub fn doubt_ends<'a>(&mut self, unavailable: impl Iterator<Item = &'a (Arc<str>, i32)>) {
+    pub fn doubt_ends<'a>(&mut self, unavailable: impl Iterator<Item = &'a TopicPartition>) {
         unavailable.for_each(|(topic, index)| self.exact.set(topic, *index, -1));
         for (topic, tails) in &self.replayed {
             self.exact.set_all(topic, tails.keys().map(|index| (*index, -1)));

@@ -1,6 +1,7 @@
 //! What is stored of a replay, which takes open transactions to another cluster (`docs/decisions/0052-replay.md`).
 
-use super::{ClusterId, Log, Places, synchronous::Partition};
+use super::{ClusterId, Log, Places};
+use crate::TopicPartition;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -57,7 +58,7 @@ pub struct Alias {
     /// Its id and epoch there.
     pub producer: (i64, i16),
     /// The client's sequence number that is 0 there, ordered by partition.
-    pub begun: Vec<(Partition, i32)>,
+    pub begun: Vec<(TopicPartition, i32)>,
 }
 
 impl Alias {
@@ -66,7 +67,7 @@ impl Alias {
     pub const UNDECIDED: i32 = -(1 << 30);
 
     /// The entry of [`Self::begun`] for a partition.
-    pub fn begun_in(&self, partition: &Partition) -> Option<i32> {
+    pub fn begun_in(&self, partition: &TopicPartition) -> Option<i32> {
         self.begun.binary_search_by(|(known, _)| known.cmp(partition)).ok().map(|at| self.begun[at].1)
     }
 }

@@ -24,7 +24,7 @@ pub use topic_usage::Companions;
 pub(crate) use topic_usage::Wait;
 
 use crate::{
-    Now,
+    Now, TopicPartition,
     fleet::lockstep::Outlet,
     limits::TRANSACTIONAL_IDS,
     log::journal::{Coverage, Manifest},
@@ -119,7 +119,7 @@ struct Holder {
     deferred: bool,
     renewal: Renewal,
     /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
-    begun: HashMap<(Arc<str>, i32), i32>,
+    begun: HashMap<TopicPartition, i32>,
     /// In a mesh: the topics of its transactions, and of its predecessors'.
     usage: Option<Box<Usage>>,
     /// The term to which one of these topics has migrated. No cluster takes this epoch without a renewal then, not even the one that gave it.

@@ -193,11 +193,23 @@ pub struct Way {
 }
 
 /// The broker has the batch: without error, already, or not yet on enough replicas.
-const WRITTEN: [i16; 3] = [0, 46, NOT_ENOUGH_REPLICAS_AFTER_APPEND];
-const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
-/// The batch is not taken now, and clients send its records again under the same first sequence. After 10 (MESSAGE_TOO_LARGE) Java clients
+const WRITTEN: [i16; 3] = [0, error::DUPLICATE_SEQUENCE_NUMBER, error::NOT_ENOUGH_REPLICAS_AFTER_APPEND];
+/// The batch is not taken now, and clients send its records again under the same first sequence. After MESSAGE_TOO_LARGE Java clients
 /// send them in smaller batches.
-pub(crate) const SENT_AGAIN: [i16; 12] = [2, 3, 5, 6, 7, 10, 19, 51, 56, 74, 75, 100];
+pub(crate) const SENT_AGAIN: [i16; 12] = [
+    error::CORRUPT_MESSAGE,
+    error::UNKNOWN_TOPIC_OR_PARTITION,
+    error::LEADER_NOT_AVAILABLE,
+    error::NOT_LEADER_OR_FOLLOWER,
+    error::REQUEST_TIMED_OUT,
+    error::MESSAGE_TOO_LARGE,
+    error::NOT_ENOUGH_REPLICAS,
+    error::CONCURRENT_TRANSACTIONS,
+    error::KAFKA_STORAGE_ERROR,
+    error::FENCED_LEADER_EPOCH,
+    error::UNKNOWN_LEADER_EPOCH,
+    error::UNKNOWN_TOPIC_ID,
+];
 
 /// What happens to a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -334,7 +346,7 @@ impl OrderGuard {
         }
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (producer.id, topic.clone(), partition);
-        if error == NOT_ENOUGH_REPLICAS_AFTER_APPEND {
+        if error == error::NOT_ENOUGH_REPLICAS_AFTER_APPEND {
             table.unreplicated = now + DEADLINE;
         } else if error == 0 {
             table.answer_inquiry(&key, producer);

@@ -10,13 +10,11 @@ pub(super) const RULE: Rule = Rule::new(18, Route::Local, Fail::Close);
 /// The first version whose readers can take a feature that begins at 0.
 const FEATURES_FROM_0: i16 = 4;
 
-const REBOOTSTRAP_REQUIRED: i16 = 129;
-
 /// The response to a client that expects another cluster at this address (KIP-1242). Any slot serves any request, so the node id does not
 /// matter.
 pub(crate) fn misrouted(request: &Struct, cluster_id: &str) -> Option<Struct> {
     (request.opt_str("ClusterId")? != cluster_id)
-        .then(|| Struct::new().with("ErrorCode", REBOOTSTRAP_REQUIRED))
+        .then(|| Struct::new().with("ErrorCode", error::REBOOTSTRAP_REQUIRED))
 }
 
 /// The response for an offer, to a request of that version.

@@ -7,31 +7,13 @@
 use crate::support::error;
 use pointsman_wire::ApiKey;
 
-/// The transaction must be aborted; the producer goes on (KIP-890).
-const TRANSACTION_ABORTABLE: i16 = 120;
-/// The producer id is not known: clients abort and ask for a new one (KIP-360). Not the answer to a batch: librdkafka takes it
-/// for data loss there.
-pub const UNKNOWN_PRODUCER_ID: i16 = 59;
-/// Another producer has the transactional id. The application makes its producer anew, and does not know the end of its commit.
-pub(crate) const PRODUCER_FENCED: i16 = 90;
-/// The replacement for error 90, for clients that do not know it.
-const INVALID_PRODUCER_EPOCH: i16 = 47;
 /// The coordinator has not carried the request out, or is still about it: the client asks again.
 const ASK_AGAIN: [i16; 4] = [
     error::COORDINATOR_LOAD_IN_PROGRESS,
     error::COORDINATOR_NOT_AVAILABLE,
     error::NOT_COORDINATOR,
-    CONCURRENT,
+    error::CONCURRENT_TRANSACTIONS,
 ];
-/// CONCURRENT_TRANSACTIONS: an earlier transaction is ending.
-pub const CONCURRENT: i16 = 51;
-/// To a batch: it belongs to no transaction. What brokers say to clients that do not know 120.
-const INVALID_TXN_STATE: i16 = 48;
-/// To the offsets of a transaction: clients abort (KIP-447).
-const UNKNOWN_MEMBER_ID: i16 = 25;
-
-/// To a producer that asks for an id with a transactional id: it may not. No client tries again.
-pub const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 
 /// Since this version of Produce the first batch of a transaction adds its partition to it (KIP-890).
 const PRODUCE_BEGINS: i16 = 12;
@@ -63,7 +45,9 @@ pub fn begins(key: ApiKey, version: i16) -> bool {
 /// The error that says in an answer of this api that the transaction cannot begin yet: the client tries again.
 pub fn later(key: ApiKey) -> i16 {
     match key {
-        ApiKey::PRODUCE | ApiKey::ADD_PARTITIONS_TO_TXN | ApiKey::ADD_OFFSETS_TO_TXN => CONCURRENT,
+        ApiKey::PRODUCE | ApiKey::ADD_PARTITIONS_TO_TXN | ApiKey::ADD_OFFSETS_TO_TXN => {
+            error::CONCURRENT_TRANSACTIONS
+        }
         _ => error::COORDINATOR_LOAD_IN_PROGRESS,
     }
 }
@@ -71,20 +55,20 @@ pub fn later(key: ApiKey) -> i16 {
 /// The error that says in an answer of this api and version that the transaction cannot be completed.
 pub fn lost(key: ApiKey, version: i16) -> i16 {
     match (key, version) {
-        (ApiKey::PRODUCE, ..11) => INVALID_TXN_STATE,
-        (ApiKey::TXN_OFFSET_COMMIT, ..4) => UNKNOWN_MEMBER_ID,
+        (ApiKey::PRODUCE, ..11) => error::INVALID_TXN_STATE,
+        (ApiKey::TXN_OFFSET_COMMIT, ..4) => error::UNKNOWN_MEMBER_ID,
         // The administrator receives the real cause: the active cluster knows no producer by that id.
-        (ApiKey::WRITE_TXN_MARKERS, _) => UNKNOWN_PRODUCER_ID,
+        (ApiKey::WRITE_TXN_MARKERS, _) => error::UNKNOWN_PRODUCER_ID,
         // These clients keep their id when they abort: only this error makes them ask for another.
         (ApiKey::ADD_PARTITIONS_TO_TXN | ApiKey::ADD_OFFSETS_TO_TXN, _)
-        | (ApiKey::END_TXN, ..END_GIVES_ID) => UNKNOWN_PRODUCER_ID,
-        _ => TRANSACTION_ABORTABLE,
+        | (ApiKey::END_TXN, ..END_GIVES_ID) => error::UNKNOWN_PRODUCER_ID,
+        _ => error::TRANSACTION_ABORTABLE,
     }
 }
 
 /// The error of a commit whose outcome is not known.
 pub(crate) fn in_doubt(version: i16) -> i16 {
-    if version < 2 { INVALID_PRODUCER_EPOCH } else { PRODUCER_FENCED }
+    if version < 2 { error::INVALID_PRODUCER_EPOCH } else { error::PRODUCER_FENCED }
 }
 
 /// Whether the coordinator will not give an id for a transactional id, however often it is asked.

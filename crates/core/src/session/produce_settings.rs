@@ -5,12 +5,14 @@ use super::{
     Close, Session,
     stages::{Form, Request, Stop, Verdict},
 };
-use crate::{config::ProduceConfig, observe::metrics::CloseReason, rules::request::Scan};
+use crate::{
+    config::ProduceConfig,
+    observe::metrics::CloseReason,
+    rules::request::Scan,
+    support::error::{MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE},
+};
 use pointsman_wire::batch::{ATTRIBUTES_AT, MAGIC_AT};
 use std::num::NonZero;
-
-const MESSAGE_TOO_LARGE: i16 = 10;
-const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
 
 impl Session {
     #[inline]

@@ -2,11 +2,11 @@
 
 use super::one_log::OneLog;
 use crate::{
+    TopicPartition,
     failover::SwitchPoint,
     fleet::facts::Correction,
     log::{ClusterId, CommitCopy, Corrections, Entry, Fate, Generation, Position, Stamp},
 };
-use std::sync::Arc;
 
 impl OneLog {
     /// The generation in which the active cluster took over from another one; `None`: it has not served yet.
@@ -82,7 +82,7 @@ impl OneLog {
         &self,
         standby: ClusterId,
         group: &str,
-        partition: Option<(Arc<str>, i32)>,
+        partition: Option<TopicPartition>,
         number: Option<i64>,
     ) {
         let Some(generation) = self.taken_over() else { return };

@@ -16,6 +16,10 @@ use crate::{
         traffic::{BreakerMode, BreakerRule, Triggers, bytes_text},
     },
     limits,
+    support::error::{
+        KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND, REQUEST_TIMED_OUT,
+        UNKNOWN_SERVER_ERROR,
+    },
 };
 use std::{
     sync::{
@@ -25,9 +29,14 @@ use std::{
     time::Duration,
 };
 
-/// Errors of a broker in distress: UNKNOWN_SERVER_ERROR, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS (also after the append) and
-/// KAFKA_STORAGE_ERROR. Elections, switches and the mistakes of one client cause others.
-const BROKER_ERRORS: [i16; 5] = [-1, 7, 19, 20, 56];
+/// Errors of a broker in distress. Elections, switches and the mistakes of one client cause others.
+const BROKER_ERRORS: [i16; 5] = [
+    UNKNOWN_SERVER_ERROR,
+    REQUEST_TIMED_OUT,
+    NOT_ENOUGH_REPLICAS,
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+    KAFKA_STORAGE_ERROR,
+];
 /// Fewer responses in a window say nothing about errors or latency.
 const MIN_SAMPLES: u64 = 10;
 /// A half-open breaker lets traffic pass during the first quarter of each such period, and judges it at the end. A share of the time

@@ -14,6 +14,7 @@ use pointsman_core::{
     },
     config::{self, ClusterSasl, SecretSource},
     limits::MAX_LOGIN_FRAME,
+    support::error::{SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM},
 };
 use pointsman_wire::value::{Struct, Value, decode_response, encode_request};
 use std::{
@@ -30,8 +31,6 @@ const HANDSHAKE: i16 = 17;
 const AUTHENTICATE: i16 = 36;
 /// The first version of SaslAuthenticate that reports the lifetime of a login.
 const WITH_LIFETIME: i16 = 1;
-const UNSUPPORTED_MECHANISM: i16 = 33;
-const AUTHENTICATION_FAILED: i16 = 58;
 
 /// The credentials for one cluster.
 #[derive(Debug)]
@@ -119,7 +118,7 @@ pub(super) async fn authenticate(
     let offered = exchange.call(HANDSHAKE, 1, &Struct::new().with("Mechanism", mechanism.name())).await?;
     match offered.i16("ErrorCode") {
         0 => {}
-        UNSUPPORTED_MECHANISM => {
+        UNSUPPORTED_SASL_MECHANISM => {
             let names = offered.array("Mechanisms").iter().filter_map(Value::as_str);
             let offered = names.collect::<Vec<_>>().join(", ");
             return Err(AccessError::Mechanism { wanted: mechanism, offered });
@@ -135,7 +134,7 @@ pub(super) async fn authenticate(
         let answer = exchange.call(AUTHENTICATE, version, &request).await?;
         match answer.i16("ErrorCode") {
             0 => {}
-            AUTHENTICATION_FAILED => {
+            SASL_AUTHENTICATION_FAILED => {
                 return Err(AccessError::Credentials(mechanism, Refusal::Credentials));
             }
             code => {

@@ -5,11 +5,12 @@ use crate::{
     clock::Clock,
     handle::served::ServedChain,
     kafka::{
-        Admin, CallError, Connection, Log, Side,
+        Admin, CallError, Connection, Side,
         admin::{groups::Group, offsets::END},
     },
 };
 use pointsman_core::{
+    TopicPartition,
     access::reserved,
     cluster::{forwarded::Fingerprint, topology::is_cluster_local},
     limits::{DIRECT_BYTES, DIRECT_ROUND, DIRECT_SUSPECTS, DIRECT_WINDOW, FORWARDED_KEPT},
@@ -33,11 +34,11 @@ pub(super) struct Sampler {
 #[derive(Default)]
 struct Broker {
     connection: Option<Connection>,
-    ends: BTreeMap<Log, i64>,
+    ends: BTreeMap<TopicPartition, i64>,
     /// Those that had grown since the round before.
-    growing: BTreeSet<Log>,
+    growing: BTreeSet<TopicPartition>,
     /// For partitions that grow too fast to read: each producer with its epoch and sequence.
-    producers: BTreeMap<Log, BTreeSet<(i64, i16, i32)>>,
+    producers: BTreeMap<TopicPartition, BTreeSet<(i64, i16, i32)>>,
     /// For groups without members: the sum of their offsets without a stamp.
     commits: BTreeMap<Arc<str>, i128>,
 }
@@ -129,7 +130,7 @@ impl Broker {
     async fn writers(
         &mut self,
         mut admin: Admin<'_>,
-        led: &[Log],
+        led: &[TopicPartition],
         scope: &Scope,
         sample: &mut Sample,
     ) -> Result<(), CallError> {
@@ -206,7 +207,7 @@ impl Broker {
 
 /// The fingerprints of the batches before `end` and from a time on, and the offset up to which they go.
 fn suspects(
-    (topic, index): &Log,
+    (topic, index): &TopicPartition,
     fetched: &Fetched,
     end: i64,
     since_ms: Option<i128>,

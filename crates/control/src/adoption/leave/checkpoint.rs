@@ -5,10 +5,10 @@
 
 use super::site::Site;
 use crate::kafka::{
-    Fault, Log,
+    Fault,
     admin::groups::{Commit, Commits},
 };
-use pointsman_core::access::reserved::COPY_GROUP;
+use pointsman_core::{TopicPartition, access::reserved::COPY_GROUP};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range};
 
@@ -26,11 +26,11 @@ pub(super) struct Checkpoint {
 }
 
 /// Those of all unfinished copies.
-pub(super) async fn load(site: &mut Site<'_>) -> Result<BTreeMap<Log, Checkpoint>, Fault> {
+pub(super) async fn load(site: &mut Site<'_>) -> Result<BTreeMap<TopicPartition, Checkpoint>, Fault> {
     site.committed(COPY_GROUP).await.map(parse)
 }
 
-pub(super) fn parse(commits: Commits) -> BTreeMap<Log, Checkpoint> {
+pub(super) fn parse(commits: Commits) -> BTreeMap<TopicPartition, Checkpoint> {
     commits
         .into_iter()
         .filter_map(|(log, commit)| Some((log, serde_json::from_str(&commit.metadata).ok()?)))
@@ -38,7 +38,7 @@ pub(super) fn parse(commits: Commits) -> BTreeMap<Log, Checkpoint> {
 }
 
 /// Fails if another step has taken over one of these copies.
-pub(super) async fn check_owned(site: &mut Site<'_>, logs: &[Log]) -> Result<(), Fault> {
+pub(super) async fn check_owned(site: &mut Site<'_>, logs: &[TopicPartition]) -> Result<(), Fault> {
     let stored = load(site).await?;
     let is_owned = logs.iter().all(|log| stored.get(log).is_some_and(|known| known.owner == site.id));
     is_owned.then_some(()).ok_or_else(|| Fault::Lasting("another instance has taken over: let it end".into()))
@@ -47,9 +47,10 @@ pub(super) async fn check_owned(site: &mut Site<'_>, logs: &[Log]) -> Result<(),
 /// `None` marks a copy as finished.
 pub(super) async fn store(
     site: &mut Site<'_>,
-    logs: &[Log],
-    checkpoint: impl Fn(&Log) -> Option<Checkpoint>,
+    logs: &[TopicPartition],
+    checkpoint: impl Fn(&TopicPartition) -> Option<Checkpoint>,
 ) -> Result<(), Fault> {
-    let commit = |log: &Log| Commit { offset: 0, metadata: serde_json::json!(checkpoint(log)).to_string() };
+    let commit =
+        |log: &TopicPartition| Commit { offset: 0, metadata: serde_json::json!(checkpoint(log)).to_string() };
     site.commit(COPY_GROUP, &logs.iter().map(|log| (log.clone(), commit(log))).collect()).await
 }

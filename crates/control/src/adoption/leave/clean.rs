@@ -11,16 +11,19 @@ use super::{
     topics::{self, Flaws, REORDERED},
 };
 use crate::kafka::{
-    ACKS_MS, Brokers, Fault, Log, Side,
+    ACKS_MS, Brokers, Fault, Side,
     admin::{
         groups::{Commit, Commits},
         topics::Setting,
     },
 };
-use pointsman_core::log::{
-    Deletion, Stage,
-    copy::Original,
-    settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE},
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        Deletion, Stage,
+        copy::Original,
+        settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE},
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -46,7 +49,7 @@ const LIFTED: [(&str, &str); 7] = [
 const QUIET: Duration = Duration::from_secs(2);
 
 /// The offsets of each partition's copy, with its doubled first record.
-type Copies = BTreeMap<Log, Range<i64>>;
+type Copies = BTreeMap<TopicPartition, Range<i64>>;
 
 pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool) -> Result<(), Fault> {
     let (unfinished, mut flaws) = (checkpoint::load(site).await?, Flaws::new());
@@ -77,7 +80,7 @@ fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
     Err(Fault::Lasting(format!("topic {topic}: {why}")))
 }
 
-async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[Log]) -> Result<(), Fault> {
+async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[TopicPartition]) -> Result<(), Fault> {
     stopped_groups(site, topic).await?;
     let before = site.brokers.offsets(logs).await;
     sleep(QUIET).await;
@@ -103,7 +106,11 @@ async fn stopped_groups(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<gro
 }
 
 /// Takes over the checkpoints as they are now. Returns the settings to restore, and the copies that are whole.
-async fn claim(site: &mut Site<'_>, logs: &[Log], present: &[Setting]) -> Result<(Overrides, Copies), Fault> {
+async fn claim(
+    site: &mut Site<'_>,
+    logs: &[TopicPartition],
+    present: &[Setting],
+) -> Result<(Overrides, Copies), Fault> {
     let own = |setting: &Setting| (setting.name.clone(), setting.value.clone().filter(|_| setting.is_own));
     let mut restore = Overrides::from_iter(present.iter().filter(|setting| is_unlifted(setting)).map(own));
     let mut unfinished = checkpoint::load(site).await?;
@@ -112,8 +119,9 @@ async fn claim(site: &mut Site<'_>, logs: &[Log], present: &[Setting]) -> Result
     let copies =
         Copies::from_iter(unfinished.into_iter().filter_map(|(log, known)| Some((log, known.copy?))));
     let owner = site.id;
-    let claimed =
-        |log: &Log| Some(Checkpoint { owner, restore: restore.clone(), copy: copies.get(log).cloned() });
+    let claimed = |log: &TopicPartition| {
+        Some(Checkpoint { owner, restore: restore.clone(), copy: copies.get(log).cloned() })
+    };
     checkpoint::store(site, logs, claimed).await?;
     Ok((restore, copies))
 }
@@ -121,7 +129,7 @@ async fn claim(site: &mut Site<'_>, logs: &[Log], present: &[Setting]) -> Result
 async fn replace(
     site: &mut Site<'_>,
     topic: &Arc<str>,
-    logs: &[Log],
+    logs: &[TopicPartition],
     accept_loss: bool,
 ) -> Result<(), Fault> {
     let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
@@ -205,7 +213,7 @@ async fn read_back(
 /// A group that was moved to this copy would count as having read all originals.
 async fn abandon(
     site: &mut Site<'_>,
-    (log, copy): (&Log, &Range<i64>),
+    (log, copy): (&TopicPartition, &Range<i64>),
     restore: &Overrides,
 ) -> Result<(), Fault> {
     for group in stopped_groups(site, &log.0).await? {
@@ -249,14 +257,14 @@ fn is_unlifted(setting: &Setting) -> bool {
 }
 
 /// As the leader of a partition has them.
-async fn settings(brokers: &mut Brokers, log: &Log) -> Result<Vec<Setting>, Fault> {
+async fn settings(brokers: &mut Brokers, log: &TopicPartition) -> Result<Vec<Setting>, Fault> {
     let (side, mut admin) = brokers.leader(log).await?;
     side.part(side.ask(admin.settings(from_ref(&log.0), None)).await?.pop().map(|(_, settings)| settings))
 }
 
 async fn check_lifted(
     brokers: &mut Brokers,
-    logs: &[Log],
+    logs: &[TopicPartition],
     is_due: fn(&Setting) -> bool,
 ) -> Result<(), Fault> {
     for log in logs {
@@ -279,7 +287,7 @@ async fn alter(site: &mut Site<'_>, topic: &str, overrides: &Overrides) -> Resul
 }
 
 /// The standbys that copy these partitions. They stay fit for a switch back.
-fn following(site: &Site<'_>, logs: &[Log]) -> Vec<Brokers> {
+fn following(site: &Site<'_>, logs: &[TopicPartition]) -> Vec<Brokers> {
     let follows = |standby: &&Side| {
         let is_copied =
             |log| site.log(log).places(standby.id).is_some_and(|places| places.stage() == Stage::Following);
@@ -311,11 +319,11 @@ async fn await_standbys(
     Ok(())
 }
 
-fn original(site: &Site<'_>, log: &Log, offsets: Range<i64>) -> Result<Original, Fault> {
+fn original(site: &Site<'_>, log: &TopicPartition, offsets: Range<i64>) -> Result<Original, Fault> {
     Original::new(&site.log(log), offsets).ok_or_else(|| Fault::Lasting(REORDERED.into()))
 }
 
-async fn append(site: &mut Site<'_>, log: &Log, batch_bytes: usize) -> Result<Range<i64>, Fault> {
+async fn append(site: &mut Site<'_>, log: &TopicPartition, batch_bytes: usize) -> Result<Range<i64>, Fault> {
     let mut unread = site.offsets(log).await?;
     let (original, mut end) = (original(site, log, unread.clone())?, unread.end);
     while let Some(from) = unread.next() {
@@ -344,7 +352,7 @@ async fn append(site: &mut Site<'_>, log: &Log, batch_bytes: usize) -> Result<Ra
 /// For each of these offsets: how many originals before it belong in a copy.
 async fn kept_before(
     site: &mut Site<'_>,
-    log: &Log,
+    log: &TopicPartition,
     originals: Range<i64>,
     offsets: &[i64],
 ) -> Result<Vec<u64>, Fault> {

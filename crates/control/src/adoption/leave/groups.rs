@@ -6,10 +6,10 @@ use super::{
     topics::Flaws,
 };
 use crate::kafka::{
-    Admin, Fault, Log, OwnClient,
+    Admin, Fault, OwnClient,
     admin::groups::{Commit, Commits},
 };
-use pointsman_core::{access::reserved, log::OPEN};
+use pointsman_core::{TopicPartition, access::reserved, log::OPEN};
 use pointsman_wire::ApiKey;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,7 @@ use std::{
 pub(super) struct Group {
     pub(super) name: Arc<str>,
     pub(super) is_running: bool,
-    pub(super) positions: BTreeMap<Log, Position>,
+    pub(super) positions: BTreeMap<TopicPartition, Position>,
 }
 
 pub(super) struct Position {

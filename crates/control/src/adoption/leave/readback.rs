@@ -1,12 +1,15 @@
 //! The checks that a clean copy is whole. Retention, compaction or an unclean leader election can damage it, also between two attempts.
 
 use super::site::Site;
-use crate::kafka::{Fault, Log};
-use pointsman_core::log::copy::{Fetched, FetchedBatch};
+use crate::kafka::Fault;
+use pointsman_core::{
+    TopicPartition,
+    log::copy::{Fetched, FetchedBatch},
+};
 use std::ops::Range;
 
 /// Fails if compaction has reached an abandoned copy. Its records have then replaced their originals, so a new copy would lack their keys.
-pub(super) async fn check_abandoned(site: &mut Site<'_>, log: &Log) -> Result<(), Fault> {
+pub(super) async fn check_abandoned(site: &mut Site<'_>, log: &TopicPartition) -> Result<(), Fault> {
     let mut unread = site.offsets(log).await?;
     // Copies that begin before this offset are finished, or checked.
     let mut unchecked = unread.start;
@@ -43,7 +46,7 @@ pub(super) fn start_of(copy: &Range<i64>) -> i64 {
 /// Whether the log spans the copy, and has each of its records from offset `first` on.
 pub(super) async fn is_whole(
     site: &mut Site<'_>,
-    (log, copy): (&Log, &Range<i64>),
+    (log, copy): (&TopicPartition, &Range<i64>),
     first: i64,
 ) -> Result<bool, Fault> {
     let present = site.offsets(log).await?;
@@ -68,7 +71,7 @@ fn records_from(batch: &FetchedBatch<'_>, from: i64) -> i64 {
     (i64::from(batch.header.records_count) - (from - batch.header.base_offset).max(0)).max(0)
 }
 
-pub(super) fn loss((_, index): &Log) -> Fault {
+pub(super) fn loss((_, index): &TopicPartition) -> Fault {
     Fault::Lasting(format!(
         "partition {index} has lost records since its copy began, for example by retention or compaction: \
          save what it has, and add --accept-loss to go on without them"

@@ -4,9 +4,10 @@ use super::report::Report;
 use crate::{
     clock::Clock,
     handle::{Handle, served::ServedChain},
-    kafka::{Brokers, Fault, Log, Side, admin::groups::Commits},
+    kafka::{Brokers, Fault, Side, admin::groups::Commits},
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::forwarded::Fingerprint,
     log::{
         self,
@@ -90,7 +91,7 @@ impl<'a> Site<'a> {
         self.report.send_modify(|report| report.warnings.push(warning.into()));
     }
 
-    pub(super) fn log(&self, (topic, index): &Log) -> log::Log {
+    pub(super) fn log(&self, (topic, index): &TopicPartition) -> log::Log {
         self.chain
             .logs
             .logs
@@ -99,13 +100,13 @@ impl<'a> Site<'a> {
             .unwrap_or_else(|| log::Log::new(self.chain.active.id))
     }
 
-    pub(super) async fn offsets(&mut self, log: &Log) -> Result<Range<i64>, Fault> {
+    pub(super) async fn offsets(&mut self, log: &TopicPartition) -> Result<Range<i64>, Fault> {
         retried!(self, offsets(&mut self.brokers, log))
     }
 
     pub(super) async fn read<T: Send + 'static>(
         &mut self,
-        (log, from): (&Log, i64),
+        (log, from): (&TopicPartition, i64),
         only_committed: bool,
         open: impl FnOnce(&Fetched) -> Result<T, BadBatch> + Send + 'static,
     ) -> Result<(T, i64), Fault> {
@@ -135,7 +136,7 @@ impl<'a> Site<'a> {
     }
 }
 
-pub(super) async fn offsets(brokers: &mut Brokers, log: &Log) -> Result<Range<i64>, Fault> {
+pub(super) async fn offsets(brokers: &mut Brokers, log: &TopicPartition) -> Result<Range<i64>, Fault> {
     let found = brokers.offsets(from_ref(log)).await.remove(log);
     found.ok_or_else(|| {
         brokers.side.transient(&format!("no leader reports the offsets of {}:{}", log.0, log.1))
@@ -145,7 +146,7 @@ pub(super) async fn offsets(brokers: &mut Brokers, log: &Log) -> Result<Range<i6
 /// Fetches from an offset on. Returns what `open` makes of that, and the offset to fetch next.
 pub(super) async fn read<T: Send + 'static>(
     brokers: &mut Brokers,
-    (log, from): (&Log, i64),
+    (log, from): (&TopicPartition, i64),
     only_committed: bool,
     open: impl FnOnce(&Fetched) -> Result<T, BadBatch> + Send + 'static,
 ) -> Result<(T, i64), Fault> {
@@ -158,7 +159,7 @@ pub(super) async fn read<T: Send + 'static>(
 
 async fn fetch(
     brokers: &mut Brokers,
-    log: &Log,
+    log: &TopicPartition,
     from: i64,
     only_committed: bool,
 ) -> Result<(Fetched, i64), Fault> {

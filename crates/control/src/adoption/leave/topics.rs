@@ -5,12 +5,15 @@ use super::{
     report::{TopicReport, TopicState},
     site::{self, Site},
 };
-use crate::kafka::{Brokers, Fault, Log};
-use pointsman_core::log::{self, ClusterId, OPEN, Places, Stage, copy::Original};
+use crate::kafka::{Brokers, Fault};
+use pointsman_core::{
+    TopicPartition,
+    log::{self, ClusterId, OPEN, Places, Stage, copy::Original},
+};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 /// For each unfit partition: the offset from which on a direct reader gets what a client of Pointsman gets.
-pub(super) type Flaws = BTreeMap<Log, i64>;
+pub(super) type Flaws = BTreeMap<TopicPartition, i64>;
 
 pub(super) const REORDERED: &str =
     "the cluster has its records in another order than clients get them: wait until those expire";
@@ -18,7 +21,7 @@ pub(super) const REORDERED: &str =
 pub(super) async fn inspect(
     site: &mut Site<'_>,
     topic: &Arc<str>,
-    unfinished: &BTreeMap<Log, Checkpoint>,
+    unfinished: &BTreeMap<TopicPartition, Checkpoint>,
     flaws: &mut Flaws,
 ) -> Result<TopicReport, Fault> {
     let active = &site.chain.active.cluster;
@@ -62,7 +65,7 @@ pub(super) async fn inspect(
 }
 
 /// Why the active cluster may lack records of a partition.
-fn obstacle(site: &Site<'_>, key @ (topic, index): &Log) -> Option<String> {
+fn obstacle(site: &Site<'_>, key @ (topic, index): &TopicPartition) -> Option<String> {
     let (chain, log) = (site.chain, site.log(key));
     let is_late = |standby| may_have_late(&log, standby, chain.logs.is_reachable(standby));
     if let Some(standby) = chain.standbys.iter().find(|standby| is_late(standby.id)) {
@@ -90,7 +93,7 @@ pub(super) fn may_have_late(log: &log::Log, standby: ClusterId, is_live: bool) -
 /// The number of fillers among these offsets, and the offset after the last one.
 pub(super) async fn fillers(
     brokers: &mut Brokers,
-    log: &Log,
+    log: &TopicPartition,
     mut offsets: Range<i64>,
 ) -> Result<(u64, Option<i64>), Fault> {
     // The copy of a plain topic takes one Fetch for each run.

@@ -2,11 +2,11 @@
 
 use super::{site, topics};
 use crate::{
-    kafka::{Brokers, Fault, Log, Side},
+    kafka::{Brokers, Fault, Side},
     state::State,
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     cluster::{
         Cluster,
         topology::{Observation, TopologyCell, is_cluster_local},
@@ -67,7 +67,7 @@ impl Holders {
 
     async fn flaw(
         &mut self,
-        key: &Log,
+        key: &TopicPartition,
         log: &log::Log,
         is_live: &dyn Fn(ClusterId) -> bool,
     ) -> Result<Option<String>, Fault> {
@@ -92,7 +92,10 @@ impl Holders {
 }
 
 /// `None`: the cluster has no such partition.
-async fn offsets(brokers: &mut Brokers, log @ (topic, index): &Log) -> Result<Option<Range<i64>>, Fault> {
+async fn offsets(
+    brokers: &mut Brokers,
+    log @ (topic, index): &TopicPartition,
+) -> Result<Option<Range<i64>>, Fault> {
     let count =
         brokers.side.cluster.topology.load().topics.get(topic).map_or(0, |topic| topic.partitions.len());
     if usize::try_from(*index).is_ok_and(|index| index < count) {

@@ -4,7 +4,7 @@ use super::{job::Stop, standbys};
 use crate::{
     clock::Clock,
     kafka::{
-        Admin, CallError, Log, OwnClient,
+        Admin, CallError, OwnClient,
         admin::{
             groups::{Commit, Commits},
             offsets::{END, Reader, START},
@@ -13,15 +13,26 @@ use crate::{
     },
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::Cluster,
     log::migration::Extent,
     snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster, topic_ids::TopicIds},
+    support::error,
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Errors that no retry ends: a group with members, missing rights, invalid topic settings, policies.
-const FINAL: [i16; 8] = [25, 29, 30, 31, 37, 38, 40, 44];
+const FINAL: [i16; 8] = [
+    error::UNKNOWN_MEMBER_ID,
+    error::TOPIC_AUTHORIZATION_FAILED,
+    error::GROUP_AUTHORIZATION_FAILED,
+    error::CLUSTER_AUTHORIZATION_FAILED,
+    error::INVALID_PARTITIONS,
+    error::INVALID_REPLICATION_FACTOR,
+    error::INVALID_CONFIG,
+    error::POLICY_VIOLATION,
+];
 /// The first version of Metadata with topic ids.
 const WITH_IDS: i16 = 10;
 const CREATION_MS: i32 = 60_000;
@@ -287,6 +298,6 @@ impl Requests {
 }
 
 /// The first `count` partitions of a topic.
-fn logs(topic: &str, count: usize) -> Vec<Log> {
+fn logs(topic: &str, count: usize) -> Vec<TopicPartition> {
     std::iter::repeat_n(Arc::from(topic), count).zip(0..).collect()
 }

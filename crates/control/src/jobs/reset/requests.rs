@@ -2,17 +2,17 @@
 
 use super::error::{Code, ResetError};
 use crate::kafka::{
-    Admin, CallError, Log, OwnClient,
+    Admin, CallError, OwnClient,
     admin::{
         groups::{Group, Protocol},
         offsets::Reader,
     },
 };
-use pointsman_core::{log::Position, support::error};
+use pointsman_core::{TopicPartition, log::Position, support::error};
 use std::collections::BTreeMap;
 
 /// Partitions without an offset are left out.
-pub(super) type Offsets = BTreeMap<Log, i64>;
+pub(super) type Offsets = BTreeMap<TopicPartition, i64>;
 
 /// The requests for one group.
 pub(super) struct Requests<'a> {
@@ -63,13 +63,17 @@ impl Requests<'_> {
         Ok(numbers(self.admin().committed(group).await?, |commit| commit.offset))
     }
 
-    pub(super) async fn offsets_at(&mut self, time: i64, logs: &[Log]) -> Result<Offsets, ResetError> {
+    pub(super) async fn offsets_at(
+        &mut self,
+        time: i64,
+        logs: &[TopicPartition],
+    ) -> Result<Offsets, ResetError> {
         let times: Vec<_> = logs.iter().map(|log| (log.clone(), time)).collect();
         Ok(numbers(self.admin().find(Reader::Consumer, &times).await?, |found| found.offset))
     }
 }
 
-fn numbers<T>(found: BTreeMap<Log, T>, offset: impl Fn(&T) -> i64) -> Offsets {
+fn numbers<T>(found: BTreeMap<TopicPartition, T>, offset: impl Fn(&T) -> i64) -> Offsets {
     let known = found.into_iter().filter(|(_, of)| offset(of) >= 0);
     known.map(|(log, of)| (log, Position::from_client(offset(&of)).number)).collect()
 }

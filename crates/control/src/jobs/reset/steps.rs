@@ -7,15 +7,13 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    kafka::{
-        Log,
-        admin::{
-            groups::Commit,
-            offsets::{END, START},
-        },
+    kafka::admin::{
+        groups::Commit,
+        offsets::{END, START},
     },
 };
 use pointsman_core::{
+    TopicPartition,
     groups::reset::{Known, Selection, Target},
     limits,
 };
@@ -54,7 +52,7 @@ pub(crate) struct Move {
 }
 
 impl Move {
-    pub(super) fn log(&self) -> Log {
+    pub(super) fn log(&self) -> TopicPartition {
         (self.topic.as_str().into(), self.partition)
     }
 }
@@ -95,7 +93,7 @@ pub(super) async fn plan_without_group(
 
 async fn moves(
     requests: &mut Requests<'_>,
-    partitions: Vec<Log>,
+    partitions: Vec<TopicPartition>,
     committed: &Offsets,
     to: &Target,
 ) -> Result<Vec<Move>, ResetError> {
@@ -111,7 +109,7 @@ async fn moves(
     let starts = requests.offsets_at(START, &partitions).await?;
     let ends = requests.offsets_at(END, &partitions).await?;
     let distances = Distances::new(requests.client.virtual_cluster());
-    let plan = |key: Log| {
+    let plan = |key: TopicPartition| {
         let [start, end, committed, looked_up] =
             [&starts, &ends, committed, &looked_up].map(|of| of.get(&key).copied());
         let (topic, partition) = key;
@@ -135,7 +133,10 @@ async fn moves(
     partitions.into_iter().map(plan).collect()
 }
 
-async fn select(requests: &mut Requests<'_>, topics: &[Selection]) -> Result<Vec<Log>, ResetError> {
+async fn select(
+    requests: &mut Requests<'_>,
+    topics: &[Selection],
+) -> Result<Vec<TopicPartition>, ResetError> {
     let mut selected = BTreeSet::new();
     for selection in topics {
         let count = requests.partitions(&selection.topic).await?;

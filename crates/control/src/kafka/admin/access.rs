@@ -1,11 +1,13 @@
 //! A cluster's own ACLs, quotas and users.
 
 use super::{ANY, Admin, CallError};
-use pointsman_core::access::acl::{Entry, Operation, Pattern, Permission, Resource};
+use pointsman_core::{
+    access::acl::{Entry, Operation, Pattern, Permission, Resource},
+    support::error::SECURITY_DISABLED,
+};
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
-const SECURITY_DISABLED: i16 = 54;
 /// In each enum of a filter.
 const EVERY: i8 = 1;
 

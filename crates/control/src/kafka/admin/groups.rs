@@ -1,10 +1,13 @@
 //! Requests about groups, their members and their committed offsets.
 
 use super::{ANY, Admin, TOPICS, check, check_all, check_complete, numbers, strings};
-use crate::kafka::{CallError, Log};
-use pointsman_core::groups::{
-    assignment::{self, Assignment},
-    members::Placeholder,
+use crate::kafka::CallError;
+use pointsman_core::{
+    TopicPartition,
+    groups::{
+        assignment::{self, Assignment},
+        members::Placeholder,
+    },
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
@@ -54,7 +57,7 @@ pub(crate) struct Commit {
     pub(crate) metadata: String,
 }
 
-pub(crate) type Commits = BTreeMap<Log, Commit>;
+pub(crate) type Commits = BTreeMap<TopicPartition, Commit>;
 
 impl Admin<'_> {
     /// All groups with their protocol types.
@@ -208,7 +211,11 @@ impl Admin<'_> {
         Ok(())
     }
 
-    pub(crate) async fn delete_commits(&mut self, group: &str, logs: &[Log]) -> Result<(), CallError> {
+    pub(crate) async fn delete_commits(
+        &mut self,
+        group: &str,
+        logs: &[TopicPartition],
+    ) -> Result<(), CallError> {
         let request = TOPICS.request(logs.iter().map(|log| (log, Struct::new())));
         self.call(ApiKey::OFFSET_DELETE, 0..=0, request.with("GroupId", group)).await.map(drop)
     }

@@ -11,11 +11,11 @@ pub(crate) mod topics;
 pub(crate) mod transactions;
 
 use super::{
-    Log,
     connection::Connection,
     error::{CallError, api_name},
     own_client::OwnClient,
 };
+use pointsman_core::TopicPartition;
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
@@ -72,7 +72,7 @@ impl Admin<'_> {
 
 impl Layout {
     /// A request with an entry for each of these partitions. Those of a topic must be adjacent.
-    fn request<'a>(self, entries: impl IntoIterator<Item = (&'a Log, Struct)>) -> Struct {
+    fn request<'a>(self, entries: impl IntoIterator<Item = (&'a TopicPartition, Struct)>) -> Struct {
         let Self([topics, name, partitions, index]) = self;
         let mut all: Vec<(&str, Vec<Struct>)> = Vec::new();
         for ((topic, number), entry) in entries {
@@ -87,7 +87,7 @@ impl Layout {
     }
 
     /// What `read` makes of the entry of each partition in a response.
-    fn read<T>(self, answer: &Struct, read: impl Fn(&Struct) -> T) -> BTreeMap<Log, T> {
+    fn read<T>(self, answer: &Struct, read: impl Fn(&Struct) -> T) -> BTreeMap<TopicPartition, T> {
         let (Self([topics, name, partitions, index]), mut found) = (self, BTreeMap::new());
         for topic in answer.structs(topics) {
             let name: Arc<str> = topic.str(name).into();
@@ -117,8 +117,8 @@ fn check_all(key: ApiKey, part: &Struct) -> Result<(), CallError> {
 /// Fails unless all requested partitions are answered.
 fn check_complete<'a, T>(
     key: ApiKey,
-    mut requested: impl Iterator<Item = &'a Log>,
-    found: &BTreeMap<Log, T>,
+    mut requested: impl Iterator<Item = &'a TopicPartition>,
+    found: &BTreeMap<TopicPartition, T>,
 ) -> Result<(), CallError> {
     let Some((topic, index)) = requested.find(|log| !found.contains_key(log)) else { return Ok(()) };
     Err(CallError::Unanswered(format!("the response to {} lacks {topic}:{index}", api_name(key))))

@@ -1,8 +1,11 @@
 //! Requests for the offsets of logs (ListOffsets, OffsetForLeaderEpoch).
 
 use super::{Admin, Layout, TOPICS, check, check_complete};
-use crate::kafka::{CallError, Log};
-use pointsman_core::support::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
+use crate::kafka::CallError;
+use pointsman_core::{
+    TopicPartition,
+    support::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER},
+};
 use pointsman_wire::{ApiKey, Struct};
 use std::collections::{BTreeMap, HashMap};
 
@@ -48,8 +51,8 @@ impl Admin<'_> {
     /// The offset at which an epoch of each log ends, or −1. The partitions of a topic must be adjacent.
     pub(crate) async fn epoch_ends(
         &mut self,
-        logs: &[(Log, Epochs)],
-    ) -> Result<BTreeMap<Log, Result<i64, CallError>>, CallError> {
+        logs: &[(TopicPartition, Epochs)],
+    ) -> Result<BTreeMap<TopicPartition, Result<i64, CallError>>, CallError> {
         const LAYOUT: Layout = Layout(["Topics", "Topic", "Partitions", "Partition"]);
         // Consumers may ask from version 3 on.
         let (key, versions) = (ApiKey::OFFSET_FOR_LEADER_EPOCH, 3..=4);
@@ -69,8 +72,8 @@ impl Admin<'_> {
     pub(crate) async fn find(
         &mut self,
         reader: Reader,
-        times: &[(Log, i64)],
-    ) -> Result<BTreeMap<Log, Found>, CallError> {
+        times: &[(TopicPartition, i64)],
+    ) -> Result<BTreeMap<TopicPartition, Found>, CallError> {
         let request = request(reader, times.iter().map(|(log, time)| (log, *time)));
         let answer = self.call(ApiKey::LIST_OFFSETS, 1..=7, request).await?;
         let found =
@@ -79,7 +82,7 @@ impl Admin<'_> {
     }
 
     /// As [`find`](Self::find) for one time, but leaves out the logs that have an error.
-    pub(crate) async fn poll(&mut self, logs: &[Log], time: i64) -> Result<Offsets, CallError> {
+    pub(crate) async fn poll(&mut self, logs: &[TopicPartition], time: i64) -> Result<Offsets, CallError> {
         let request = request(Reader::Consumer, logs.iter().map(|log| (log, time)));
         let answer = self.send(ApiKey::LIST_OFFSETS, 1..=7, request).await?;
         let asked: HashMap<(&str, i32), usize> =
@@ -98,7 +101,7 @@ impl Admin<'_> {
     }
 }
 
-fn request<'a>(reader: Reader, times: impl Iterator<Item = (&'a Log, i64)>) -> Struct {
+fn request<'a>(reader: Reader, times: impl Iterator<Item = (&'a TopicPartition, i64)>) -> Struct {
     let entries = times.map(|(log, time)| (log, Struct::new().with("Timestamp", time)));
     TOPICS.request(entries).with("ReplicaId", reader as i32)
 }

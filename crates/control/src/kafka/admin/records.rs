@@ -1,8 +1,9 @@
 //! Requests that read and write records. The partitions of a topic must be adjacent in them.
 
 use super::{ANY, Admin, Layout, check};
-use crate::kafka::{CallError, Log};
+use crate::kafka::CallError;
 use bytes::Bytes;
+use pointsman_core::TopicPartition;
 use pointsman_wire::{ApiKey, Struct};
 use std::collections::BTreeMap;
 
@@ -15,13 +16,13 @@ const PRODUCE: Layout = Layout(["TopicData", "Name", "PartitionData", "Index"]);
 const PRODUCED: Layout = Layout(["Responses", "Name", "PartitionResponses", "Index"]);
 
 /// The result of each partition.
-pub(crate) type Results<T> = BTreeMap<Log, Result<T, CallError>>;
+pub(crate) type Results<T> = BTreeMap<TopicPartition, Result<T, CallError>>;
 
 impl Admin<'_> {
     /// Deletes the records before an offset.
     pub(crate) async fn delete_records(
         &mut self,
-        log: &Log,
+        log: &TopicPartition,
         before: i64,
         wait_ms: i32,
     ) -> Result<(), CallError> {
@@ -34,7 +35,7 @@ impl Admin<'_> {
     /// whatever its size.
     pub(crate) async fn fetch(
         &mut self,
-        offsets: &[(Log, i64)],
+        offsets: &[(TopicPartition, i64)],
         bytes: [i32; 2],
         only_committed: bool,
     ) -> Result<Results<Struct>, CallError> {
@@ -44,7 +45,7 @@ impl Admin<'_> {
     /// As [`fetch`](Self::fetch), but the broker waits so long for a first record.
     pub(crate) async fn await_records(
         &mut self,
-        offsets: &[(Log, i64)],
+        offsets: &[(TopicPartition, i64)],
         [partition_bytes, total_bytes]: [i32; 2],
         only_committed: bool,
         wait_ms: i32,
@@ -66,7 +67,7 @@ impl Admin<'_> {
     /// Appends a batch to each log on all in-sync replicas, for which a leader may wait so long. Returns their base offsets.
     pub(crate) async fn produce(
         &mut self,
-        batches: &[(Log, Bytes)],
+        batches: &[(TopicPartition, Bytes)],
         wait_ms: i32,
     ) -> Result<Results<i64>, CallError> {
         Ok(produced(&self.send(ApiKey::PRODUCE, 0..=BY_NAME, produce(batches, wait_ms)).await?))
@@ -77,7 +78,7 @@ impl crate::kafka::Connection {
     /// Appends batches to one log, each under its transactional id if it has one. Their partition must be in those transactions.
     pub(crate) async fn produce_each(
         &mut self,
-        log: &Log,
+        log: &TopicPartition,
         batches: &[(Option<&str>, Bytes)],
         wait_ms: i32,
     ) -> Result<Vec<Results<i64>>, CallError> {
@@ -91,10 +92,10 @@ impl crate::kafka::Connection {
     /// As [`Admin::produce`] for several requests, which are in flight together.
     pub(crate) async fn produce_all(
         &mut self,
-        requests: &[Vec<(Log, Bytes)>],
+        requests: &[Vec<(TopicPartition, Bytes)>],
         wait_ms: i32,
     ) -> Result<Vec<Results<i64>>, CallError> {
-        let size = |((topic, _), batch): &(Log, Bytes)| topic.len() + batch.len() + 32;
+        let size = |((topic, _), batch): &(TopicPartition, Bytes)| topic.len() + batch.len() + 32;
         let requests = Vec::from_iter(
             requests.iter().map(|batches| (produce(batches, wait_ms), batches.iter().map(size).sum())),
         );
@@ -102,7 +103,7 @@ impl crate::kafka::Connection {
     }
 }
 
-fn produce(batches: &[(Log, Bytes)], wait_ms: i32) -> Struct {
+fn produce(batches: &[(TopicPartition, Bytes)], wait_ms: i32) -> Struct {
     let entries = batches.iter().map(|(log, batch)| (log, Struct::new().with("Records", batch.clone())));
     PRODUCE.request(entries).with("Acks", -1).with("TimeoutMs", wait_ms)
 }

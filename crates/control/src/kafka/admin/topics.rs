@@ -3,15 +3,15 @@
 use super::{ANY, Admin, check, check_all, numbers, strings};
 use crate::kafka::CallError;
 use pointsman_core::{
+    TopicPartition,
     cluster::topology::{Observation, Partition, Topic},
     config::Address,
-    support::error::UNKNOWN_TOPIC_OR_PARTITION,
+    support::error::{INVALID_PARTITIONS, INVALID_TOPIC_EXCEPTION, UNKNOWN_TOPIC_OR_PARTITION},
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
 use uuid::Uuid;
 
-const INVALID_TOPIC: i16 = 17;
 /// The resource type of topics, and the source of a setting that a topic has itself.
 const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i64 = 1;
@@ -207,7 +207,6 @@ impl Admin<'_> {
         validate_only: bool,
     ) -> Result<(), CallError> {
         const CREATE_PARTITIONS: ApiKey = ApiKey(37);
-        const INVALID_PARTITIONS: i16 = 37;
         let count = i32::try_from(count).unwrap_or(0);
         let grown = Struct::new().with("Name", topic).with("Count", count).with("Assignments", Value::Null);
         let request = Struct::new().with("Topics", vec![grown]).with("ValidateOnly", validate_only);
@@ -227,7 +226,8 @@ impl Metadata {
 
     /// The one topic that was asked for; `None`: it does not exist.
     pub(crate) fn topic(&self) -> Result<Option<Topic>, CallError> {
-        let exists = |t: &&Struct| !matches!(t.i16("ErrorCode"), UNKNOWN_TOPIC_OR_PARTITION | INVALID_TOPIC);
+        let exists =
+            |t: &&Struct| !matches!(t.i16("ErrorCode"), UNKNOWN_TOPIC_OR_PARTITION | INVALID_TOPIC_EXCEPTION);
         let found = self.0.structs("Topics").find(exists);
         found.map(|found| check(ApiKey::METADATA, found).map(|()| topic(found))).transpose()
     }
@@ -245,7 +245,8 @@ impl Metadata {
 
     /// Fails if the cluster calls a name invalid. For [`topic`](Self::topic) that one does not exist.
     pub(crate) fn check_names(&self) -> Result<(), CallError> {
-        let invalid = self.0.structs("Topics").find(|topic| topic.i16("ErrorCode") == INVALID_TOPIC);
+        let invalid =
+            self.0.structs("Topics").find(|topic| topic.i16("ErrorCode") == INVALID_TOPIC_EXCEPTION);
         invalid.map_or(Ok(()), |topic| check(ApiKey::METADATA, topic))
     }
 
@@ -270,7 +271,7 @@ impl Metadata {
     }
 
     /// The replicas in sync of each partition that lacks some.
-    pub(crate) fn under_replicated(&self) -> BTreeMap<(Arc<str>, i32), usize> {
+    pub(crate) fn under_replicated(&self) -> BTreeMap<TopicPartition, usize> {
         let all = self
             .sound_topics()
             .flat_map(|topic| topic.structs("Partitions").map(move |partition| (topic, partition)));

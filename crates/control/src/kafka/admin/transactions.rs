@@ -1,11 +1,15 @@
 //! Requests about transactions and their producers (KIP-664).
 
 use super::{Admin, TOPICS, groups::Commits, numbers, strings};
-use crate::kafka::{CallError, Log};
+use crate::kafka::CallError;
 use pointsman_core::{
+    TopicPartition,
     observe::status::InterruptedTransaction,
-    rules::transactions::{CONCURRENT, TRANSACTIONAL_ID_AUTHORIZATION_FAILED as DENIED},
-    support::error::{COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR},
+    support::error::{
+        CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
+        TOPIC_AUTHORIZATION_FAILED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED as DENIED,
+        TRANSACTIONAL_ID_NOT_FOUND,
+    },
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
@@ -14,8 +18,6 @@ use std::{collections::BTreeMap, sync::Arc};
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
 const OFFSETS: &str = "__consumer_offsets";
-const ID_NOT_FOUND: i16 = 105;
-const TOPIC_DENIED: i16 = 29;
 
 /// The producers that have written to a partition in a transaction, as far as its leader remembers.
 pub(crate) struct Writers {
@@ -30,7 +32,7 @@ pub(crate) struct Ongoing {
     pub(crate) timeout_ms: i32,
     pub(crate) started_ms: i64,
     /// In order, and without those of [`OFFSETS`].
-    pub(crate) partitions: Vec<Log>,
+    pub(crate) partitions: Vec<TopicPartition>,
     pub(crate) has_offsets: bool,
 }
 
@@ -45,7 +47,7 @@ pub(crate) enum Abort {
 }
 
 /// An entry for each topic, with its indexes in this field.
-fn by_topic(logs: &[Log], field: &'static str) -> Vec<Struct> {
+fn by_topic(logs: &[TopicPartition], field: &'static str) -> Vec<Struct> {
     Vec::from_iter(logs.chunk_by(|a, b| a.0 == b.0).map(|logs| {
         let indexes = Vec::from_iter(logs.iter().map(|(_, index)| Value::from(*index)));
         Struct::new().with("Name", &*logs[0].0).with(field, indexes)
@@ -53,7 +55,7 @@ fn by_topic(logs: &[Log], field: &'static str) -> Vec<Struct> {
 }
 
 fn ongoing(found: &Struct) -> Ongoing {
-    let mut partitions = Vec::<Log>::new();
+    let mut partitions = Vec::<TopicPartition>::new();
     for topic in found.structs("Topics") {
         let indexes: Vec<i32> = numbers(topic.array("Partitions"));
         partitions.extend(indexes.into_iter().map(|index| (topic.str("Topic").into(), index)));
@@ -84,8 +86,8 @@ impl Admin<'_> {
     /// Aborts a transaction if it is still open, and fences its producer as a time-out does.
     pub(crate) async fn abort(&mut self, open: &InterruptedTransaction) -> Result<Abort, CallError> {
         match self.fence(open).await {
-            Err(CallError::Code { code: CONCURRENT, .. }) => Ok(Abort::Asked),
-            Err(CallError::Code { code: ID_NOT_FOUND, .. }) => Ok(Abort::NotFound),
+            Err(CallError::Code { code: CONCURRENT_TRANSACTIONS, .. }) => Ok(Abort::Asked),
+            Err(CallError::Code { code: TRANSACTIONAL_ID_NOT_FOUND, .. }) => Ok(Abort::NotFound),
             Err(CallError::Code { code: DENIED, .. }) => Ok(Abort::Denied),
             outcome => outcome,
         }
@@ -111,7 +113,7 @@ impl Admin<'_> {
         producer: (i64, i16),
     ) -> Result<Option<Ongoing>, CallError> {
         match self.describe_ongoing(id, producer).await {
-            Err(CallError::Code { code: ID_NOT_FOUND | DENIED, .. }) => Ok(None),
+            Err(CallError::Code { code: TRANSACTIONAL_ID_NOT_FOUND | DENIED, .. }) => Ok(None),
             outcome => outcome,
         }
     }
@@ -143,7 +145,7 @@ impl Admin<'_> {
         }
         let request = Struct::new().with("TransactionalIds", strings(&[id]));
         match self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await {
-            Err(CallError::Code { code: ID_NOT_FOUND | DENIED, .. }) => Ok(None),
+            Err(CallError::Code { code: TRANSACTIONAL_ID_NOT_FOUND | DENIED, .. }) => Ok(None),
             described => Ok(described?
                 .structs("TransactionStates")
                 .next()
@@ -174,7 +176,7 @@ impl Admin<'_> {
         let topics = vec![Struct::new().with("Name", OFFSETS)];
         let request = Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false);
         let answer = self.send(ApiKey::METADATA, 4..=9, request).await?;
-        Ok(answer.structs("Topics").all(|topic| topic.i16("ErrorCode") != TOPIC_DENIED))
+        Ok(answer.structs("Topics").all(|topic| topic.i16("ErrorCode") != TOPIC_AUTHORIZATION_FAILED))
     }
 
     /// Fences the producer of a transactional id. Returns the id and epoch of its successor.
@@ -193,7 +195,7 @@ impl Admin<'_> {
         &mut self,
         id: &str,
         producer: (i64, i16),
-        logs: &[Log],
+        logs: &[TopicPartition],
     ) -> Result<(), CallError> {
         if logs.is_empty() {
             return Ok(());
@@ -321,8 +323,8 @@ impl Admin<'_> {
     /// For those of these logs that have any.
     pub(crate) async fn transactional_writers(
         &mut self,
-        logs: &[Log],
-    ) -> Result<BTreeMap<Log, Writers>, CallError> {
+        logs: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, Writers>, CallError> {
         if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
             return Ok(BTreeMap::new());
         }
@@ -393,9 +395,9 @@ impl Admin<'_> {
     /// The id, the epoch and the last sequence of each producer. Logs with an error or too many producers are left out.
     pub(crate) async fn sequences(
         &mut self,
-        logs: &[Log],
+        logs: &[TopicPartition],
         most: usize,
-    ) -> Result<BTreeMap<Log, std::collections::BTreeSet<(i64, i16, i32)>>, CallError> {
+    ) -> Result<BTreeMap<TopicPartition, std::collections::BTreeSet<(i64, i16, i32)>>, CallError> {
         if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
             return Ok(BTreeMap::new());
         }

@@ -1,8 +1,8 @@
 //! The connections of one task to the brokers of a cluster. Each request has a deadline.
 
 use super::{fault::Fault, side::Side};
-use crate::kafka::{Admin, CallError, Connection, Log};
-use pointsman_core::limits::COPY_REQUEST;
+use crate::kafka::{Admin, CallError, Connection};
+use pointsman_core::{TopicPartition, limits::COPY_REQUEST};
 use std::collections::BTreeMap;
 use tokio::{
     task::{JoinError, JoinSet},
@@ -53,7 +53,7 @@ impl Brokers {
         self.admin(self.side.controller()).await
     }
 
-    pub(crate) async fn leader(&mut self, log: &Log) -> Result<(&Side, Admin<'_>), Fault> {
+    pub(crate) async fn leader(&mut self, log: &TopicPartition) -> Result<(&Side, Admin<'_>), Fault> {
         self.admin(self.side.leader(log)?).await
     }
 

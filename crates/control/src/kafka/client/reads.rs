@@ -1,11 +1,9 @@
 //! Reads of offsets and records from the leaders of partitions.
 
 use super::{brokers::Brokers, fault::Fault};
-use crate::kafka::{
-    Log,
-    admin::offsets::{END, START},
-};
+use crate::kafka::admin::offsets::{END, START};
 use pointsman_core::{
+    TopicPartition,
     limits::COPY_PARTITION_BYTES,
     log::copy::{BadBatch, Fetched, FetchedBatch},
 };
@@ -17,7 +15,10 @@ const THROTTLED_ATTEMPTS: usize = 20;
 
 impl Brokers {
     /// The leader epoch of a partition, as its leader says now. Fails if that has another topic than the topology.
-    pub(crate) async fn present_epoch(&mut self, log @ (topic, index): &Log) -> Result<i32, Fault> {
+    pub(crate) async fn present_epoch(
+        &mut self,
+        log @ (topic, index): &TopicPartition,
+    ) -> Result<i32, Fault> {
         let (side, mut admin) = self.leader(log).await?;
         let found = side.ask(admin.metadata(4, Some(from_ref(topic)))).await?.observation(false).topics;
         let same = found.first().filter(|found| Some(found.id) == side.topic_id(topic));
@@ -28,8 +29,8 @@ impl Brokers {
     }
 
     /// The offsets of these logs. Those with an error are left out.
-    pub(crate) async fn offsets(&mut self, logs: &[Log]) -> BTreeMap<Log, Range<i64>> {
-        let (mut led, mut found) = (BTreeMap::<i32, Vec<Log>>::new(), BTreeMap::new());
+    pub(crate) async fn offsets(&mut self, logs: &[TopicPartition]) -> BTreeMap<TopicPartition, Range<i64>> {
+        let (mut led, mut found) = (BTreeMap::<i32, Vec<TopicPartition>>::new(), BTreeMap::new());
         for log in logs {
             if let Ok(leader) = self.side.leader(log) {
                 led.entry(leader).or_default().push(log.clone());
@@ -53,9 +54,9 @@ impl Brokers {
     /// The batches with these offsets, with one request for each leader. Large batches and errors are left out.
     pub(crate) async fn batches_at(
         &mut self,
-        wanted: &[(Log, i64)],
+        wanted: &[(TopicPartition, i64)],
         only_committed: bool,
-    ) -> BTreeMap<Log, Fetched> {
+    ) -> BTreeMap<TopicPartition, Fetched> {
         const BYTES: [i32; 2] = [32 << 10, 8 << 20];
         let mut found = BTreeMap::new();
         for node in self.side.nodes() {
@@ -75,7 +76,7 @@ impl Brokers {
     /// For a long read, which a used-up quota must only delay.
     pub(crate) async fn read_on(
         &mut self,
-        log: &Log,
+        log: &TopicPartition,
         offset: i64,
         only_committed: bool,
     ) -> Result<Fetched, Fault> {
@@ -91,7 +92,7 @@ impl Brokers {
     /// Visits the batches with these offsets.
     pub(crate) async fn scan(
         &mut self,
-        log: &Log,
+        log: &TopicPartition,
         mut offsets: Range<i64>,
         only_committed: bool,
         mut visit: impl FnMut(&FetchedBatch<'_>) -> Result<(), BadBatch>,
@@ -109,7 +110,7 @@ impl Brokers {
     /// Reads one partition without waiting. It returns at least one batch, if there is any.
     pub(crate) async fn read(
         &mut self,
-        log: &Log,
+        log: &TopicPartition,
         offset: i64,
         bytes: usize,
         only_committed: bool,

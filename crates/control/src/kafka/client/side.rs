@@ -2,14 +2,16 @@
 
 use super::{asker::Asker, fault::Fault};
 use crate::kafka::{
-    Admin, CallError, Connection, Log,
+    Admin, CallError, Connection,
     admin::groups::{Group, Protocol},
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::{Cluster, NodeId},
     config::Address,
     limits::COPY_REQUEST,
     log::ClusterId,
+    support::error,
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -35,7 +37,7 @@ impl Side {
         Self { id: ClusterId(0), cluster, dialer, asker: Asker::detached(), look_up }
     }
 
-    pub(crate) fn leader(&self, (topic, index): &Log) -> Result<i32, Fault> {
+    pub(crate) fn leader(&self, (topic, index): &TopicPartition) -> Result<i32, Fault> {
         self.cluster
             .topology
             .load()
@@ -46,8 +48,8 @@ impl Side {
     /// Each leader's parts, in their order. Partitions without a leader are left out.
     pub(crate) fn by_leader<T>(
         &self,
-        parts: impl IntoIterator<Item = (Log, T)>,
-    ) -> BTreeMap<NodeId, Vec<(Log, T)>> {
+        parts: impl IntoIterator<Item = (TopicPartition, T)>,
+    ) -> BTreeMap<NodeId, Vec<(TopicPartition, T)>> {
         let mut led = BTreeMap::<NodeId, Vec<_>>::new();
         for (log, part) in parts {
             if let Ok(node) = self.leader(&log) {
@@ -58,7 +60,7 @@ impl Side {
     }
 
     /// −1: it is unknown.
-    pub(crate) fn leader_epoch(&self, (topic, index): &Log) -> i32 {
+    pub(crate) fn leader_epoch(&self, (topic, index): &TopicPartition) -> i32 {
         let topology = self.cluster.topology.load();
         let partition = topology.topics.get(topic).zip(usize::try_from(*index).ok());
         partition.and_then(|(topic, at)| topic.partitions.get(at)).map_or(-1, |partition| partition.epoch)
@@ -160,16 +162,24 @@ impl Side {
             .map(|text| format!(" ({text})"))
             .unwrap_or_default();
         let why = format!("{} answers {api} with error code {code}{text}", self.cluster.name);
-        let remedy = match code {
-            10 | 18 => "raise the topic's max.message.bytes and segment.bytes",
-            12 => "raise offset.metadata.max.bytes there",
-            28 => "raise max.message.bytes of __consumer_offsets there",
-            29..=31 => "give Pointsman's user that right there",
-            32 => "let the topic accept the records' timestamps",
-            17 | 40 | 44 => "make that cluster accept the topic and its settings",
-            50 => "raise transaction.max.timeout.ms there",
-            53 => "give Pointsman's user Write on the transactional id there",
-            87 => "a record is invalid there, for example because it has no key",
+        let remedy = match *code {
+            error::MESSAGE_TOO_LARGE | error::RECORD_LIST_TOO_LARGE => {
+                "raise the topic's max.message.bytes and segment.bytes"
+            }
+            error::OFFSET_METADATA_TOO_LARGE => "raise offset.metadata.max.bytes there",
+            error::INVALID_COMMIT_OFFSET_SIZE => "raise max.message.bytes of __consumer_offsets there",
+            error::TOPIC_AUTHORIZATION_FAILED
+            | error::GROUP_AUTHORIZATION_FAILED
+            | error::CLUSTER_AUTHORIZATION_FAILED => "give Pointsman's user that right there",
+            error::INVALID_TIMESTAMP => "let the topic accept the records' timestamps",
+            error::INVALID_TOPIC_EXCEPTION | error::INVALID_CONFIG | error::POLICY_VIOLATION => {
+                "make that cluster accept the topic and its settings"
+            }
+            error::INVALID_TRANSACTION_TIMEOUT => "raise transaction.max.timeout.ms there",
+            error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
+                "give Pointsman's user Write on the transactional id there"
+            }
+            error::INVALID_RECORD => "a record is invalid there, for example because it has no key",
             _ => return Fault::Transient(why),
         };
         Fault::Lasting(format!("{why}: {remedy}"))

@@ -1,9 +1,9 @@
 //! What the client decides without a connection.
 
 use super::*;
-use crate::kafka::{CallError, Log};
+use crate::kafka::CallError;
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     cluster::{
         Cluster,
         topology::{Observation, Partition, Topic, TopologyCell},
@@ -31,7 +31,7 @@ fn side(controller: Option<i32>) -> Side {
     Side::detached(cluster.into(), Dialer::default())
 }
 
-fn orders(index: i32) -> Log {
+fn orders(index: i32) -> TopicPartition {
     ("orders".into(), index)
 }
 

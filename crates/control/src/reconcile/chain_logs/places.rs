@@ -6,7 +6,7 @@ use crate::{
     replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, View},
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     failover::moves::Step,
     fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT},
@@ -59,7 +59,7 @@ pub(crate) struct Copiers {
     pub(super) missed: Arc<SeenCorrections>,
     pub(super) missed_elsewhere: SeenCorrections,
     /// New places of topics that have left the chain, until the placements have them.
-    pub(crate) former: Vec<(crate::kafka::Log, Places)>,
+    pub(crate) former: Vec<(TopicPartition, Places)>,
     /// The topics with a log that each cluster no longer has.
     pub(super) lacking: BTreeMap<ClusterId, BTreeSet<Arc<str>>>,
     /// The partitions that other instances have seen of a topic on a cluster, and when. Kept until this one has listed its topics again.

@@ -3,10 +3,10 @@
 use super::super::{chain::Chain, cluster::ClusterMonitor, context::Context, effects::Effects};
 use crate::clock::Clock;
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     cluster::{
         availability::{Cause, Trouble},
-        complaints::{TopicPartition, is_coordinator_log},
+        complaints::is_coordinator_log,
         topology::is_cluster_local,
     },
     failover::{Input, Reason, Rescue},

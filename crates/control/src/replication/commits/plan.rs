@@ -1,13 +1,11 @@
 //! The steps for the commits of one group, by the rules of [`CommitCopy`](pointsman_core::log::CommitCopy).
 
 use crate::{
-    kafka::{
-        Log,
-        admin::groups::{Commit, Commits},
-    },
+    kafka::admin::groups::{Commit, Commits},
     replication::link::Link,
 };
 use pointsman_core::{
+    TopicPartition,
     access::reserved::COPY_GROUP,
     log::{ClusterId, CommitStep, Corrections, Entry, Stamp},
     snapshot::OneLog,
@@ -31,7 +29,7 @@ impl<'a> Plan<'a> {
     /// What the standby needs for a commit on the active cluster; `None`: what was `found` there has to stay.
     pub(in crate::replication) fn copy(
         &self,
-        log: &Log,
+        log: &TopicPartition,
         present: &Commit,
         found: Option<&Commit>,
     ) -> Option<Commit> {
@@ -59,7 +57,7 @@ impl<'a> Plan<'a> {
     /// The number that a commit of a replicated log stands for.
     pub(super) fn position(
         &self,
-        (topic, index): &Log,
+        (topic, index): &TopicPartition,
         on: ClusterId,
         commit: Option<&Commit>,
     ) -> Option<i64> {
@@ -67,16 +65,26 @@ impl<'a> Plan<'a> {
         log.last_commit(&[(on, read(commit?).filter(|entry| self.published.owns_entry(topic, entry))?)])
     }
 
-    pub(super) fn corrected(&self, (topic, index): &Log, on: ClusterId, entry: Entry) -> Option<Entry> {
+    pub(super) fn corrected(
+        &self,
+        (topic, index): &TopicPartition,
+        on: ClusterId,
+        entry: Entry,
+    ) -> Option<Entry> {
         self.published.corrected(&self.corrections, (topic, *index), on, entry)
     }
 
-    pub(super) fn is_overruled(&self, log: &Log, found: Option<Entry>) -> bool {
+    pub(super) fn is_overruled(&self, log: &TopicPartition, found: Option<Entry>) -> bool {
         found.is_some_and(|entry| self.corrected(log, self.link.target.id, entry).is_none())
     }
 
     /// `commits`: those of the active cluster and of the standby. `is_outdated`: the first is known to be newer.
-    pub(super) fn step(&self, key: &Log, commits: [Option<&Commit>; 2], is_outdated: bool) -> CommitStep {
+    pub(super) fn step(
+        &self,
+        key: &TopicPartition,
+        commits: [Option<&Commit>; 2],
+        is_outdated: bool,
+    ) -> CommitStep {
         let (link, standby, (topic, index)) = (self.link, self.link.target.id, key);
         let [present, found] = commits.map(|commit| read(commit?));
         let is_own =

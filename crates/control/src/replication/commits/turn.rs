@@ -5,11 +5,11 @@ use super::{
     write::{DELETED, write},
 };
 use crate::{
-    kafka::{CallError, Coordinators, Log, admin::groups::Commits},
+    kafka::{CallError, Coordinators, admin::groups::Commits},
     replication::{journal::gate, link::Fault},
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     access::reserved::COPY_GROUP,
     log::{ClusterId, CommitStep, Missed, Rule},
     support::error::UNKNOWN_MEMBER_ID,
@@ -30,13 +30,13 @@ const DIRECT_READER: &str = "the group seems to read this standby directly; give
 #[derive(Default)]
 pub(super) struct Group {
     /// Its numbers on the active cluster at the last turn, in order.
-    positions: Vec<(Log, i64)>,
+    positions: Vec<(TopicPartition, i64)>,
     /// The partitions that were deleted, reset or committed directly there, until the standby has followed.
-    outdated: BTreeSet<Log>,
+    outdated: BTreeSet<TopicPartition>,
     /// The topics that it keeps from being settled; `None`: its commits on the standby were not read.
     pub(super) unsettled: Option<BTreeSet<Arc<str>>>,
     /// Its offsets without a stamp on the standby, as first seen. One that has changed since belongs to a consumer that reads there.
-    unstamped: BTreeMap<Log, i64>,
+    unstamped: BTreeMap<TopicPartition, i64>,
     pub(super) members: Blockers,
     /// Why its last turn has failed.
     pub(super) fault: Option<Fault>,
@@ -60,7 +60,7 @@ pub(super) struct Turn<'a> {
     /// Gets the corrections that were carried out.
     pub(super) corrected: &'a mut Vec<(Arc<str>, ClusterId, Missed)>,
     /// The vanished commits of partitions without a leader, with their numbers.
-    pub(super) postponed: BTreeMap<Log, i64>,
+    pub(super) postponed: BTreeMap<TopicPartition, i64>,
 }
 
 #[derive(Default)]
@@ -87,7 +87,7 @@ impl Group {
         self.unstamped.iter().any(|(log, first)| found[log].offset != *first)
     }
 
-    fn position(&self, log: &Log) -> Option<i64> {
+    fn position(&self, log: &TopicPartition) -> Option<i64> {
         self.positions.binary_search_by(|(known, _)| known.cmp(log)).ok().map(|at| self.positions[at].1)
     }
 }
@@ -112,8 +112,9 @@ impl Turn<'_> {
         for (log, number) in missed.into_iter().filter(|(log, _)| self.known.outdated.contains(log)) {
             self.plan.published.note_missed(link.target.id, group, Some(log), number);
         }
-        let position =
-            |log: &Log| Some((log.clone(), self.plan.position(log, link.source.id, present.get(log))?));
+        let position = |log: &TopicPartition| {
+            Some((log.clone(), self.plan.position(log, link.source.id, present.get(log))?))
+        };
         self.known.positions = present.keys().filter_map(position).collect();
         if self.postponed.is_empty() {
             return outcome;
@@ -125,7 +126,7 @@ impl Turn<'_> {
     }
 
     /// The deletions and resets on the active cluster since the last turn. No session has seen direct ones, or an expiry.
-    async fn observe(&mut self, present: &Commits) -> Vec<(Log, Option<i64>)> {
+    async fn observe(&mut self, present: &Commits) -> Vec<(TopicPartition, Option<i64>)> {
         let Plan { link, group, .. } = self.plan;
         let gone = self.known.positions.iter().filter(|(log, _)| !present.contains_key(log));
         let (gone, mut missed) = (gone.cloned().collect(), Vec::new());
@@ -152,7 +153,7 @@ impl Turn<'_> {
 
     /// The partitions whose commit at this number was deleted. Commits also vanish with their topic or its disks, and a cluster that has lost its
     /// data must empty no copy.
-    async fn deleted(&mut self, mut gone: BTreeMap<Log, i64>) -> Vec<Log> {
+    async fn deleted(&mut self, mut gone: BTreeMap<TopicPartition, i64>) -> Vec<TopicPartition> {
         let Plan { link, published, .. } = &self.plan;
         let topology = link.source.cluster.topology.load();
         gone.retain(|(topic, index), _| {
@@ -199,7 +200,7 @@ impl Turn<'_> {
         if !Rule::Offsets.holds() {
             return Ok(());
         }
-        let position = |log: &Log| {
+        let position = |log: &TopicPartition| {
             self.plan.position(log, link.source.id, present.get(log)).filter(|_| standby.contains_key(log))
         };
         if !gate::await_offsets(link, self.plan.group, position).await {
@@ -210,7 +211,7 @@ impl Turn<'_> {
         if !active.is_empty() && (is_overruled || !self.write_source(active).await) {
             standby.extend(originals);
         }
-        let is_unproved = |log: &Log| !self.plan.is_overruled(log, found.get(log).and_then(read));
+        let is_unproved = |log: &TopicPartition| !self.plan.is_overruled(log, found.get(log).and_then(read));
         let gone = standby.extract_if(.., |log, commit| commit.offset < 0 && is_unproved(log));
         let gone = gone
             .filter_map(|(log, _)| {

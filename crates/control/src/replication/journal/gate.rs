@@ -1,19 +1,25 @@
 //! What the copy waits for. It must not show a part of a commit of which a failover would not find the rest.
 
 use super::{IDLE, shared::Round};
-use crate::{kafka::Log, replication::link::Link};
-use pointsman_core::log::{
-    OPEN, Position, Rule,
-    journal::{Journal, Manifest},
+use crate::replication::link::Link;
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        OPEN, Position, Rule,
+        journal::{Journal, Manifest},
+    },
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
 /// Waits briefly until a lane may copy the transactions before these numbers. Returns the limit of each partition for which it may not.
-pub(in crate::replication) async fn await_records(link: &Link, ends: &[(Log, i64)]) -> BTreeMap<Log, i64> {
+pub(in crate::replication) async fn await_records(
+    link: &Link,
+    ends: &[(TopicPartition, i64)],
+) -> BTreeMap<TopicPartition, i64> {
     ends.iter().for_each(|((topic, _), _)| link.note_transactional(topic));
     let short = |journal: &Journal, round: &Round| {
-        let limit = |log: &Log| {
+        let limit = |log: &TopicPartition| {
             if round.exempt.contains(log) || link.is_excepted(&log.0) {
                 OPEN
             } else {
@@ -33,7 +39,7 @@ pub(in crate::replication) async fn await_records(link: &Link, ends: &[(Log, i64
 pub(in crate::replication) async fn await_offsets(
     link: &Link,
     group: &str,
-    position: impl Fn(&Log) -> Option<i64>,
+    position: impl Fn(&TopicPartition) -> Option<i64>,
 ) -> bool {
     if !link.has_manifests || !Rule::WholeOffsets.holds() {
         return true;

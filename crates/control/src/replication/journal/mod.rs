@@ -21,8 +21,7 @@ mod writer;
 pub(crate) use recovery::{Recovered, Recovery};
 
 use super::link::Link;
-use crate::kafka::Log;
-use pointsman_core::log::journal::Manifest;
+use pointsman_core::{TopicPartition, log::journal::Manifest};
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 /// The longest wait of a Fetch, and of a task without work.
@@ -74,7 +73,7 @@ impl Link {
     }
 
     /// The numbers that it has of each log from the first open transaction on.
-    pub(super) fn unstable_in_journal(&self) -> BTreeMap<Log, Range<i64>> {
+    pub(super) fn unstable_in_journal(&self) -> BTreeMap<TopicPartition, Range<i64>> {
         self.journal.read(|journal| {
             let current = journal.tails.iter().filter(|(log, tail)| tail.is_of(self.log(log).open()));
             current.map(|(log, tail)| (log.clone(), tail.stable()..tail.numbers().end)).collect()
@@ -82,7 +81,7 @@ impl Link {
     }
 
     /// The partitions of the watched topics on the active cluster, in order.
-    pub(super) fn watched_partitions(&self) -> Vec<Log> {
+    pub(super) fn watched_partitions(&self) -> Vec<TopicPartition> {
         let (view, topology) = (self.view(), self.source.cluster.topology.load());
         let topics = topology.topics.values().filter(|topic| {
             self.watches(&topic.name)

@@ -3,7 +3,7 @@
 use super::topic::{INDEX, Partition};
 use crate::{
     kafka::{
-        ByGroup, Coordinators, Log,
+        ByGroup, Coordinators,
         admin::groups::{Commit, Commits},
     },
     replication::{
@@ -11,11 +11,14 @@ use crate::{
         link::{Fault, Link, denied},
     },
 };
-use pointsman_core::log::{
-    ReplayedTransaction,
-    journal::{Coverage, Entry, GroupOffsets, Phase, Producer, Transaction},
-};
 use pointsman_core::producers::holders::OpenTransaction;
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        ReplayedTransaction,
+        journal::{Coverage, Entry, GroupOffsets, Phase, Producer, Transaction},
+    },
+};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// During a fence: those of each transaction that the journal knows and that can go on.
@@ -86,8 +89,9 @@ pub(in crate::replication) async fn write(
 /// Why a transaction cannot go on on the standby.
 pub(super) fn obstacle(link: &Link, known: &Transaction) -> Option<String> {
     let view = link.view();
-    let is_lacking =
-        |(topic, _): &&Log| !link.watches(topic) || link.is_unprotected(topic) || !(view.wants)(topic);
+    let is_lacking = |(topic, _): &&TopicPartition| {
+        !link.watches(topic) || link.is_unprotected(topic) || !(view.wants)(topic)
+    };
     let offsets = known.offsets.values().flatten();
     let unplaced = offsets
         .clone()
@@ -98,7 +102,7 @@ pub(super) fn obstacle(link: &Link, known: &Transaction) -> Option<String> {
     })
 }
 
-pub(super) fn exists(link: &Link, (topic, index): &Log) -> bool {
+pub(super) fn exists(link: &Link, (topic, index): &TopicPartition) -> bool {
     let count =
         link.target.cluster.topology.load().topics.get(topic).map_or(0, |topic| topic.partitions.len());
     usize::try_from(*index).is_ok_and(|index| index < count)

@@ -15,6 +15,7 @@ use crate::{
     },
 };
 use pointsman_core::{
+    TopicPartition,
     limits::REPLAY_WRITERS,
     log::{Replay, ReplayedTails, journal::Journal},
 };
@@ -182,7 +183,7 @@ async fn attempt(
 
 /// The partitions with an open transaction that also writes to an unprotected topic. If the lost cluster has committed it, that part comes
 /// back with the cluster. So these parts must come late too, and with them all of each transaction that shares a partition.
-fn doubtful<'a>(link: &Link, journal: &'a Journal) -> BTreeSet<&'a crate::kafka::Log> {
+fn doubtful<'a>(link: &Link, journal: &'a Journal) -> BTreeSet<&'a TopicPartition> {
     let open = BTreeSet::from_iter(journal.beginnings().map(|((id, _), ..)| id));
     let (mut others, mut found) =
         (Vec::from_iter(open.iter().filter_map(|id| journal.transactions.get(id))), BTreeSet::new());

@@ -1,7 +1,6 @@
 //! What the tasks of one copier know of its journal.
 
-use crate::kafka::Log;
-use pointsman_core::log::journal::Journal;
+use pointsman_core::{TopicPartition, log::journal::Journal};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::AtomicU64},
@@ -37,9 +36,9 @@ pub(super) struct Round {
     /// The number of the commits that it has sealed or withheld.
     pub(super) commits: usize,
     /// The partitions with transactions that cannot have a tail now.
-    pub(super) exempt: BTreeSet<Log>,
+    pub(super) exempt: BTreeSet<TopicPartition>,
     /// Those that the other tails wait for.
-    pub(super) rejoining: BTreeSet<Log>,
+    pub(super) rejoining: BTreeSet<TopicPartition>,
     /// The copy goes on without the journal.
     pub(super) has_failed: bool,
 }
@@ -68,7 +67,7 @@ impl Shared {
     }
 
     /// A lane takes a partition. One that has rejoined needs its tail at once, because its commits wait for that.
-    pub(in crate::replication) fn note_copy(&self, log: &Log) {
+    pub(in crate::replication) fn note_copy(&self, log: &TopicPartition) {
         let round = self.round.borrow();
         if round.exempt.contains(log) || round.rejoining.contains(log) {
             self.resumed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);

@@ -2,13 +2,15 @@
 
 use super::IDLE;
 use crate::{
-    kafka::{Brokers, CallError, Log, admin::records::Results},
+    kafka::{Brokers, CallError, admin::records::Results},
     replication::link::{Fault, Link},
     tasks::Tasks,
 };
 use pointsman_core::{
+    TopicPartition,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES},
     log::{copy::Fetched, journal::Tail},
+    support::error::OFFSET_OUT_OF_RANGE,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,10 +21,8 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-pub(super) const OFFSET_OUT_OF_RANGE: i16 = 1;
-
 /// By leader: partitions, each with an offset.
-type Wanted = BTreeMap<i32, Vec<(Log, i64)>>;
+type Wanted = BTreeMap<i32, Vec<(TopicPartition, i64)>>;
 
 pub(super) struct Source {
     link: Arc<Link>,
@@ -46,7 +46,11 @@ impl Source {
     }
 
     /// One Fetch to each leader, all at once. The partitions of a silent one are left out. `is_probe`: their records do not matter.
-    pub(super) async fn fetch(&mut self, wanted: Vec<(Log, i64)>, is_probe: bool) -> Results<Fetched> {
+    pub(super) async fn fetch(
+        &mut self,
+        wanted: Vec<(TopicPartition, i64)>,
+        is_probe: bool,
+    ) -> Results<Fetched> {
         let (wanted, mut found) = (self.link.source.by_leader(wanted), Results::new());
         let bytes =
             if is_probe { [1; 2] } else { [COPY_PARTITION_BYTES, COPY_FETCH_BYTES / wanted.len().max(4)] };
@@ -71,7 +75,7 @@ impl Source {
     }
 
     /// Whether the present leader has the last batch of a tail, and so all before it; `None`: it does not say.
-    pub(super) async fn still_has(&mut self, log: &Log, tail: &Tail) -> Option<bool> {
+    pub(super) async fn still_has(&mut self, log: &TopicPartition, tail: &Tail) -> Option<bool> {
         if tail.offsets.is_empty() {
             // The survey compares the copy.
             return Some(true);
@@ -85,7 +89,7 @@ impl Source {
     }
 
     /// A Fetch that waits cannot be ended early, so each broker has a task for that.
-    pub(super) fn watch(&mut self, ends: Vec<(Log, i64)>) {
+    pub(super) fn watch(&mut self, ends: Vec<(TopicPartition, i64)>) {
         let ends = self.link.source.by_leader(ends);
         for node in ends.keys().filter(|node| self.watched.insert(**node)) {
             self.tasks.spawn(Box::pin(watch_broker(self.link.clone(), *node, self.ends.subscribe())));
@@ -119,7 +123,11 @@ async fn watch_broker(link: Arc<Link>, node: i32, mut ends: watch::Receiver<Want
     }
 }
 
-async fn has_records(brokers: &mut Brokers, node: i32, wanted: &[(Log, i64)]) -> Result<bool, Fault> {
+async fn has_records(
+    brokers: &mut Brokers,
+    node: i32,
+    wanted: &[(TopicPartition, i64)],
+) -> Result<bool, Fault> {
     let (side, mut admin) = brokers.admin(node).await?;
     let answers =
         side.ask(admin.await_records(wanted, [1; 2], false, IDLE.subsec_millis().cast_signed())).await?;

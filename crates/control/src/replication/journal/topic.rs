@@ -3,7 +3,7 @@
 use crate::{
     clock::Clock,
     kafka::{
-        ACKS_MS, Admin, Brokers, CallError, Log,
+        ACKS_MS, Admin, Brokers, CallError,
         admin::{
             offsets::{END, START},
             topics::NewTopic,
@@ -13,11 +13,13 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_core::{
+    TopicPartition,
     limits::{JOURNAL_BYTES, MAX_CONTROL_RESPONSE},
     log::{
         copy::Fetched,
         journal::{Entry, Journal},
     },
+    support::error::TOPIC_ALREADY_EXISTS,
 };
 use pointsman_wire::record;
 use std::{ops::Range, slice::from_ref, sync::Arc, time::Duration};
@@ -28,12 +30,11 @@ pub(super) const DATA: i32 = 1;
 /// Entries between two checkpoints.
 pub(super) const CHECKPOINT_EVERY: i64 = 1_000;
 const FETCHED_BYTES: i32 = 8 << 20;
-const TOPIC_ALREADY_EXISTS: i16 = 36;
 
 /// The connection of one task to one partition.
 pub(in crate::replication) struct Partition {
     link: Arc<Link>,
-    log: Log,
+    log: TopicPartition,
     brokers: Brokers,
     /// Its leader, while its requests succeed.
     leader: Option<i32>,

@@ -5,21 +5,22 @@ mod manifests;
 use super::{
     super::markers::await_all_markers,
     IDLE,
-    source::{OFFSET_OUT_OF_RANGE, Source},
+    source::Source,
     topic::{CHECKPOINT_EVERY, DATA, INDEX, Partition},
 };
 use crate::{
-    kafka::{Brokers, CallError, Log},
+    kafka::{Brokers, CallError},
     replication::link::{Fault, Link},
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     limits::{COPY_PARTITION_BYTES, COPY_REQUEST, JOURNAL_BYTES, JOURNAL_TRANSACTIONS},
     log::{
         copy::Fetched,
         journal::{Draft, Entry, Journal, Parts, Tail, Trim},
         synchronous::{Errand, Job},
     },
+    support::error::OFFSET_OUT_OF_RANGE,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -59,12 +60,12 @@ struct Writer {
     /// The revisions of the topology and of the transactional topics at the last search for new partitions, and when the next is due.
     searched: ([u64; 2], Now),
     /// With manifests: the partitions that the search has given up, and the number of the commits that it has dealt with.
-    exempt: BTreeSet<Log>,
+    exempt: BTreeSet<TopicPartition>,
     commits: usize,
     /// Since when each of the partitions has been rejoining that new tails wait for.
-    rejoining: BTreeMap<Log, Now>,
+    rejoining: BTreeMap<TopicPartition, Now>,
     /// Since when each pass has failed to read a partition.
-    unread: BTreeMap<Log, Now>,
+    unread: BTreeMap<TopicPartition, Now>,
     /// The offset of the record that its last seal encloses.
     enclosed_at: Option<i64>,
 }
@@ -156,7 +157,7 @@ impl Writer {
     }
 
     /// No answer waits for a copy that the standby refuses, but a failover would.
-    fn refusal(&self, log @ (topic, index): &Log, tail: &Tail) -> Option<String> {
+    fn refusal(&self, log @ (topic, index): &TopicPartition, tail: &Tail) -> Option<String> {
         let partitions = self.link.partitions();
         let copy = partitions.get(log).filter(|_| !tail.offsets.is_empty())?;
         let why = match copy.fault.as_ref()? {
@@ -241,7 +242,7 @@ impl Writer {
         self.exempt = new.extract_if(.., |log| link.has_manifests && self.is_exempt(log)).collect();
         new.retain(|log| !waits && link.whole_place(log).is_some());
         let epochs = BTreeMap::from_iter(new.iter().map(|log| (log.clone(), link.source.leader_epoch(log))));
-        let end = |log: &Log| {
+        let end = |log: &TopicPartition| {
             link.source.cluster.ends.end(&log.0, log.1).unwrap_or(0).max(link.log(log).open().real)
         };
         let wanted = Vec::from_iter(new.iter().map(|log| (log.clone(), end(log))));
@@ -259,7 +260,7 @@ impl Writer {
     }
 
     /// Reads each tail up to the high watermark of its first answer. Returns those that could not be read.
-    async fn pass(&mut self, draft: &mut Draft) -> Result<BTreeSet<Log>, Fault> {
+    async fn pass(&mut self, draft: &mut Draft) -> Result<BTreeSet<TopicPartition>, Fault> {
         let (mut wanted, mut watermarks, mut unread) =
             (Vec::from_iter(ends(draft.tails())), BTreeMap::new(), BTreeSet::new());
         while !wanted.is_empty() {
@@ -289,7 +290,7 @@ impl Writer {
     async fn take(
         &mut self,
         draft: &mut Draft,
-        (log, epoch): (&Log, i32),
+        (log, epoch): (&TopicPartition, i32),
         answer: Option<Result<Fetched, CallError>>,
     ) -> Result<Option<i64>, Fault> {
         let lost = || {
@@ -386,7 +387,7 @@ impl Writer {
         let (next, oldest) =
             link.journal.read(|journal| (journal.next, journal.owed.first().map(|owed| owed.since)));
         let (_, before) = std::mem::replace(&mut self.trimmed, (link.now() + TRIM_EVERY, next));
-        let copied = |log: &Log, tail: &Tail| copied(link, log, tail);
+        let copied = |log: &TopicPartition, tail: &Tail| copied(link, log, tail);
         if self.trim.as_ref().is_none_or(|trim| draft.trim(trim, copied)) {
             self.trim = draft.plan_trim();
         }
@@ -432,19 +433,19 @@ fn note_data(draft: &mut Draft, offset: i64, value: &[u8]) -> Result<(), Fault> 
 }
 
 /// The number at which the copy of a tail's partition ends; −1: that is not known.
-fn copied(link: &Link, log: &Log, tail: &Tail) -> i64 {
+fn copied(link: &Link, log: &TopicPartition, tail: &Tail) -> i64 {
     match &link.synchronous {
         Some((_, marks)) => marks.relied_on(&(log.clone(), tail.ids()[0])),
         None => manifests::copied(link, log).unwrap_or(-1),
     }
 }
 
-fn ends(tails: &BTreeMap<Log, Tail>) -> impl Iterator<Item = (Log, i64)> {
+fn ends(tails: &BTreeMap<TopicPartition, Tail>) -> impl Iterator<Item = (TopicPartition, i64)> {
     tails.iter().map(|(log, tail)| (log.clone(), tail.offsets.end))
 }
 
 /// A topic that a failing cluster does not list is not gone.
-fn is_gone(link: &Link, log @ (topic, index): &Log, tail: &Tail) -> bool {
+fn is_gone(link: &Link, log @ (topic, index): &TopicPartition, tail: &Tail) -> bool {
     let is_other =
         link.topic_ids(topic).is_some_and(|ids| ids != tail.ids()) || !tail.is_of(link.log(log).open());
     let is_excepted = link.is_excepted(topic);

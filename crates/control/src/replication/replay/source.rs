@@ -1,13 +1,14 @@
 //! What the active cluster has of the open transactions.
 
 use crate::{
-    kafka::{Brokers, Log, admin::transactions::Ongoing},
+    kafka::{Brokers, admin::transactions::Ongoing},
     replication::{
         journal::pending,
         link::{Fault, Link, Owner},
     },
 };
 use pointsman_core::{
+    TopicPartition,
     log::{
         copy::{Cursor, Unstable},
         journal::{GroupOffsets, Producer},
@@ -29,7 +30,7 @@ pub(super) struct Found {
 
 /// A log from its last stable offset to its end.
 pub(super) struct Tail {
-    pub(super) log: Log,
+    pub(super) log: TopicPartition,
     pub(super) offsets: Range<i64>,
     pub(super) numbers: Range<i64>,
     pub(super) unstable: Unstable,
@@ -119,13 +120,13 @@ pub(super) async fn committed_epoch(
     side.ask(coordinator.committed_epoch(&open.name, open.alias.producer)).await
 }
 
-fn is_copied(link: &Link, log: &Log) -> bool {
+fn is_copied(link: &Link, log: &TopicPartition) -> bool {
     (link.view().wants)(&log.0)
         && link.partitions().get(log).is_none_or(|partition| partition.need().is_none())
 }
 
 /// Where the checked copy of a partition ends.
-fn empty_tail(link: &Link, log: Log) -> Result<Tail, Fault> {
+fn empty_tail(link: &Link, log: TopicPartition) -> Result<Tail, Fault> {
     let partition = link.partitions().get(&log).filter(|partition| partition.owner == Owner::Lane).cloned();
     let copy = partition
         .and_then(|partition| Some((partition.cursor?, partition.batch_bytes?, link.whole_place(&log)?)));
@@ -156,6 +157,6 @@ async fn read(source: &mut Brokers, tail: &mut Tail) -> Result<(), Fault> {
     scan.await
 }
 
-fn waiting((topic, index): &Log, why: &str) -> Fault {
+fn waiting((topic, index): &TopicPartition, why: &str) -> Fault {
     Fault::Transient(format!("partition {index} of topic {topic} {why}"))
 }

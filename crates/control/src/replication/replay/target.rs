@@ -3,12 +3,14 @@
 use super::source::{Found, Tail};
 use crate::{
     clock::Clock,
-    kafka::{ACKS_MS, Brokers, CallError, Log},
+    kafka::{ACKS_MS, Brokers, CallError},
     replication::link::{Fault, Link, RETRY, denied},
 };
 use pointsman_core::{
+    TopicPartition,
     limits::{REPLAY_WINDOW, REPLAY_WRITERS},
     log::{Alias, ReplayedTransaction, copy::ReplayedBatch},
+    support::error::NOT_ENOUGH_REPLICAS,
 };
 use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, sync::Arc};
@@ -17,8 +19,6 @@ use tokio::{task::JoinSet, time::sleep};
 /// By the producer id on the source.
 pub(in crate::replication) type Transactions = BTreeMap<i64, ReplayedTransaction>;
 
-/// What a broker says if it has not verified a transaction. It has written nothing then.
-const NOT_ENOUGH_REPLICAS: i16 = 19;
 /// How often such a batch is resent, within 1 s.
 const VERIFICATIONS: u32 = 20;
 
@@ -143,7 +143,7 @@ async fn write_tail(
 pub(in crate::replication) async fn send(
     link: &Link,
     target: &mut Brokers,
-    (log, batches): (&Log, &[ReplayedBatch]),
+    (log, batches): (&TopicPartition, &[ReplayedBatch]),
     transactions: &Transactions,
 ) -> Result<(), Fault> {
     let name = |batch: &ReplayedBatch| Some(&*transactions.get(&batch.producer?)?.name);

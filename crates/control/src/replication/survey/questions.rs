@@ -3,11 +3,10 @@
 use super::Survey;
 use crate::{
     clock::Clock,
-    kafka::Log,
     replication::link::{Fault, Link},
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     log::standby::{Answers, Facts, Probe, Question, Role, Step},
 };
 use std::{collections::BTreeMap, ops::Range};
@@ -15,7 +14,7 @@ use uuid::Uuid;
 
 /// A partition in one round.
 pub(super) struct Subject {
-    pub(super) key: Log,
+    pub(super) key: TopicPartition,
     pub(super) facts: Facts,
     /// Of its topic on both clusters.
     pub(super) ids: [Uuid; 2],
@@ -37,7 +36,7 @@ pub(super) enum Next {
 }
 
 impl Before {
-    pub(super) fn of(link: &Link, key: &Log) -> Self {
+    pub(super) fn of(link: &Link, key: &TopicPartition) -> Self {
         let seen = link.partitions().get_mut(key).and_then(|partition| partition.seen_epoch.take());
         let epoch = link.source.leader_epoch(key).max(seen.unwrap_or(-1));
         link.edit(key, |partition| partition.tried_epoch = epoch);
@@ -49,7 +48,7 @@ impl Before {
 impl Subject {
     pub(super) fn new(
         link: &Link,
-        key: &Log,
+        key: &TopicPartition,
         before: Before,
         [source, target]: [Option<Range<i64>>; 2],
     ) -> Result<Self, Fault> {

@@ -1,14 +1,11 @@
 //! When the settings of a topic are compared: before its copy begins or goes on, and then regularly.
 
 use super::Survey;
-use crate::{
-    kafka::Log,
-    replication::{
-        link::{Fault, Link},
-        topics::{Reach, SETTINGS_ROUND, Settings},
-    },
+use crate::replication::{
+    link::{Fault, Link},
+    topics::{Reach, SETTINGS_ROUND, Settings},
 };
-use pointsman_core::Now;
+use pointsman_core::{Now, TopicPartition};
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 /// Time between two comparisons of a topic's settings.
@@ -18,7 +15,7 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 impl Survey {
     /// Compares the topics of a round together, so that the state is stored once. `targets`: the offsets on the standby.
-    pub(super) async fn configure_round(&mut self, targets: &BTreeMap<Log, Range<i64>>) {
+    pub(super) async fn configure_round(&mut self, targets: &BTreeMap<TopicPartition, Range<i64>>) {
         let (link, mut topics) = (&self.link, BTreeMap::new());
         for (topic, _) in targets.keys() {
             if self.known_settings(topic, Now::ZERO).is_none() && link.topic_ids(topic).is_some() {
@@ -97,10 +94,10 @@ impl Survey {
 }
 
 /// Whether each partition on the standby is known to be empty or part of the log. Other records may be the last copy of a former topic.
-fn is_free(link: &Link, topic: &Arc<str>, targets: &BTreeMap<Log, Range<i64>>) -> bool {
+fn is_free(link: &Link, topic: &Arc<str>, targets: &BTreeMap<TopicPartition, Range<i64>>) -> bool {
     let count = link.target.cluster.topology.load().topics.get(topic).map(|topic| topic.partitions.len());
     count.is_some_and(|count| {
-        (0..).take(count).map(|index| (topic.clone(), index)).all(|partition: Log| {
+        (0..).take(count).map(|index| (topic.clone(), index)).all(|partition: TopicPartition| {
             targets.get(&partition).is_some_and(Range::is_empty)
                 || link.log(&partition).end_on(link.target.id).is_some()
         })

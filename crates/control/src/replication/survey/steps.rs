@@ -9,7 +9,7 @@ use crate::replication::{
     topics::Settings,
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     log::{
         OPEN, Places, Span,
         copy::{Cursor, Packing},
@@ -127,7 +127,7 @@ impl Survey {
 }
 
 /// Returns whether another instance copies a partition, so that this one has only checked it. An alarm stands until that one repeats it.
-fn leave_to_peer(link: &Link, key: &crate::kafka::Log) -> bool {
+fn leave_to_peer(link: &Link, key: &TopicPartition) -> bool {
     let (view, mut partitions) = (link.view(), link.partitions());
     let Some(partition) = partitions.get_mut(key).filter(|known| !link.owns(&view, key, known)) else {
         return false;

@@ -2,7 +2,7 @@
 
 use super::Standby;
 use crate::{
-    kafka::{Brokers, Log, admin::transactions::Ongoing},
+    kafka::{Brokers, admin::transactions::Ongoing},
     replication::{
         journal::topic::{INDEX, Partition},
         link::{Fault, RETRY},
@@ -10,6 +10,7 @@ use crate::{
     },
 };
 use pointsman_core::{
+    TopicPartition,
     log::journal::{Entry, Event, Journal, Note, Producer},
     producers::holders::OpenTransaction,
 };
@@ -96,7 +97,7 @@ async fn ongoing(source: &mut Brokers) -> Result<BTreeMap<(Arc<str>, Producer), 
     Ok(all)
 }
 
-fn beginnings(journal: &Journal) -> BTreeSet<(Producer, Log, i64)> {
+fn beginnings(journal: &Journal) -> BTreeSet<(Producer, TopicPartition, i64)> {
     journal.beginnings().map(|(producer, log, offset)| (producer, log.clone(), offset)).collect()
 }
 

@@ -8,12 +8,15 @@ use super::{
 };
 use crate::{
     kafka::{
-        Brokers, ByGroup, Coordinators, Log,
+        Brokers, ByGroup, Coordinators,
         admin::{groups::Commits, offsets::END},
     },
     replication::link::Fault,
 };
-use pointsman_core::log::synchronous::{Job, Need};
+use pointsman_core::{
+    TopicPartition,
+    log::synchronous::{Job, Need},
+};
 use std::sync::Arc;
 
 /// What the active cluster has had at one time.
@@ -77,7 +80,7 @@ async fn read_ends(
     Standby { link, marks, .. }: &Standby,
     brokers: &mut Brokers,
     node: i32,
-    logs: &[Log],
+    logs: &[TopicPartition],
 ) -> Result<Vec<End>, Fault> {
     let (side, mut admin) = brokers.admin(node).await?;
     let (topology, mut found) = (side.cluster.topology.load(), side.ask(admin.poll(logs, END)).await?.found);

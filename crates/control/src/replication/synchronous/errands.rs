@@ -3,7 +3,7 @@
 use super::{Standby, barrier::Barrier, until};
 use crate::{
     kafka::{
-        ByGroup, Call, CallError, Coordinators, Log,
+        ByGroup, Call, CallError, Coordinators,
         admin::groups::{Commit, Commits},
     },
     replication::{
@@ -13,7 +13,7 @@ use crate::{
     },
 };
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     limits::COPY_REQUEST,
     log::synchronous::{Errand, Job, Need},
     support::error::UNKNOWN_MEMBER_ID,
@@ -59,7 +59,7 @@ struct Pending {
 }
 
 /// The offsets to copy; `None`: the present one.
-type Due<'a> = ByGroup<BTreeMap<Log, Option<&'a Commit>>>;
+type Due<'a> = ByGroup<BTreeMap<TopicPartition, Option<&'a Commit>>>;
 
 /// A fault, and whether the standby is to blame.
 struct Failure(Fault, bool);
@@ -259,7 +259,7 @@ impl Runner {
     fn change(
         &self,
         plan: &Plan<'_>,
-        key: &Log,
+        key: &TopicPartition,
         [wanted, present]: [&Commit; 2],
         found: Option<&Commit>,
     ) -> Result<Option<Commit>, Failure> {

@@ -1,12 +1,9 @@
 //! Takes topics without a usable copy out of sync before answers wait for them in vain, and takes them back in.
 
 use super::{Standby, until};
-use crate::{
-    kafka::Log,
-    replication::link::{Fault, Link, Vote},
-};
+use crate::replication::link::{Fault, Link, Vote};
 use pointsman_core::{
-    Now,
+    Now, TopicPartition,
     log::{
         standby::Flaw,
         synchronous::{Job, TopicInput},
@@ -38,7 +35,7 @@ impl Link {
 
     /// Whether commits of a partition wait for the standby. A stamp has the position however slow the copy is, so those of an excepted
     /// topic do too. A stopped copy may mean that the standby refuses them.
-    pub(in crate::replication) fn awaits_commits(&self, log: &Log) -> bool {
+    pub(in crate::replication) fn awaits_commits(&self, log: &TopicPartition) -> bool {
         let is_running = || self.partitions().get(log).is_some_and(|partition| partition.need().is_none());
         let has_copy = || self.whole_place(log).is_some() && self.topic_ids(&log.0).is_some() && is_running();
         self.covers(&log.0) && (!self.is_excepted(&log.0) || has_copy())

@@ -2,13 +2,17 @@
 
 use super::{Standby, adoption, until};
 use crate::{
-    kafka::{Brokers, CallError, Log, THROTTLED},
+    kafka::{Brokers, CallError, THROTTLED},
     replication::link::{Fault, Vote},
 };
-use pointsman_core::log::{
-    Rule,
-    copy::Fetched,
-    synchronous::{Job, PartitionId, Wanted},
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        Rule,
+        copy::Fetched,
+        synchronous::{Job, PartitionId, Wanted},
+    },
+    support::error::OFFSET_OUT_OF_RANGE,
 };
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{
@@ -23,7 +27,6 @@ const RETRY: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(5
 const REFRESH: Duration = Duration::from_secs(10);
 /// A wait is checked so often within the timeout.
 const CHECKS: u32 = 4;
-const OFFSET_OUT_OF_RANGE: i16 = 1;
 
 /// What the active cluster answers when it is asked for records that somebody waits for.
 #[derive(Clone, Copy)]
@@ -165,14 +168,17 @@ impl Standby {
         timeout(patience, until(|waker| errand.is_done(Some(waker)))).await.is_ok()
     }
 
-    pub(super) fn reason(&self, log @ (topic, index): &Log, otherwise: &str) -> String {
+    pub(super) fn reason(&self, log @ (topic, index): &TopicPartition, otherwise: &str) -> String {
         let fault = self.link.partitions().get(log).and_then(|known| known.reason().cloned());
         let fault = fault.or_else(|| self.link.journal.fault.borrow().clone());
         format!("partition {index} of topic {topic}: {}", fault.as_deref().unwrap_or(otherwise))
     }
 
     /// Leaves out the partitions for which the active cluster does not answer now, or lacks what is wanted.
-    async fn ask_sources(&self, waits: &BTreeMap<PartitionId, (Wanted, u32)>) -> BTreeMap<Log, Source> {
+    async fn ask_sources(
+        &self,
+        waits: &BTreeMap<PartitionId, (Wanted, u32)>,
+    ) -> BTreeMap<TopicPartition, Source> {
         let (link, mut led, mut reads) = (&self.link, BTreeMap::<i32, Vec<_>>::new(), JoinSet::new());
         for ((log @ (topic, index), _), (wanted, _)) in waits {
             let start = link.source.cluster.ends.start(topic, *index).unwrap_or(0);

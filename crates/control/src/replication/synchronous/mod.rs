@@ -23,9 +23,10 @@ use super::{
     link::{Fault, Link, Vote},
     markers,
 };
-use crate::kafka::{ByGroup, Coordinators, Log, admin::groups::Commits};
+use crate::kafka::{ByGroup, Coordinators, admin::groups::Commits};
 
 use pointsman_core::{
+    TopicPartition,
     cluster::LogOffsets,
     log::synchronous::{Marks, PartitionId, Synchronous},
 };
@@ -90,8 +91,8 @@ impl Standby {
         self.present().copy.synchronous.timeout
     }
 
-    fn partitions_by_leader(&self) -> Result<BTreeMap<i32, Vec<Log>>, Fault> {
-        let mut led = BTreeMap::<i32, Vec<Log>>::new();
+    fn partitions_by_leader(&self) -> Result<BTreeMap<i32, Vec<TopicPartition>>, Fault> {
+        let mut led = BTreeMap::<i32, Vec<TopicPartition>>::new();
         for log in self.link.watched_partitions() {
             led.entry(self.link.source.leader(&log)?).or_default().push(log);
         }

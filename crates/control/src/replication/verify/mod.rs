@@ -20,10 +20,12 @@ use super::{
     link::{Fault, Link},
     standby::Standby,
 };
-use crate::kafka::Log;
 use compare::Outcome;
 use partitions::Comparer;
-use pointsman_core::observe::replication::{Finding, FindingKind, Verification};
+use pointsman_core::{
+    TopicPartition,
+    observe::replication::{Finding, FindingKind, Verification},
+};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
@@ -56,7 +58,7 @@ pub(crate) async fn run(standbys: &[Standby], topics: &[Arc<str>], report: &Repo
 }
 
 /// The partitions that the standby should have, whatever the copier knows of them.
-async fn list(link: &Link, topics: &[Arc<str>]) -> Result<Vec<Log>, String> {
+async fn list(link: &Link, topics: &[Arc<str>]) -> Result<Vec<TopicPartition>, String> {
     let mut views = link.around.view.clone();
     let is_up = async { views.wait_for(|view| view.up.contains(&link.source.id)).await.is_ok() };
     if tokio::time::timeout(10 * PAUSE, is_up).await != Ok(true) {
@@ -75,7 +77,7 @@ async fn list(link: &Link, topics: &[Arc<str>]) -> Result<Vec<Log>, String> {
 }
 
 /// A difference has to show twice: the copier may be about to hide a misplaced batch, and a cleaner may overtake a reader.
-async fn compare_all(link: &Link, mut pending: Vec<Log>, report: &Report) {
+async fn compare_all(link: &Link, mut pending: Vec<TopicPartition>, report: &Report) {
     let (mut comparer, mut suspected) = (Comparer::new(link), BTreeSet::new());
     for attempt in 1.. {
         for chunk in std::mem::take(&mut pending).chunks(CHUNK) {
@@ -100,7 +102,7 @@ async fn compare_all(link: &Link, mut pending: Vec<Log>, report: &Report) {
 fn note(
     report: &mut Verification,
     cluster: &Arc<str>,
-    (topic, partition): &Log,
+    (topic, partition): &TopicPartition,
     outcome: Result<Outcome, Fault>,
 ) {
     let (kind, offset, reason) = match outcome {

@@ -5,11 +5,9 @@ use super::{
     compare::{Counts, Outcome, Records, Rules, compare},
     reader::Reader,
 };
-use crate::{
-    clock::Clock,
-    kafka::{Brokers, Log},
-};
+use crate::{clock::Clock, kafka::Brokers};
 use pointsman_core::{
+    TopicPartition,
     log::{
         self, Places, Stage,
         standby::{Flaw, Policy, Retention},
@@ -48,7 +46,7 @@ impl<'a> Comparer<'a> {
     }
 
     /// Leaves out the partitions whose offsets a cluster does not report.
-    pub(super) async fn bounds(&mut self, keys: &[Log]) -> BTreeMap<Log, Bounds> {
+    pub(super) async fn bounds(&mut self, keys: &[TopicPartition]) -> BTreeMap<TopicPartition, Bounds> {
         let link = self.link;
         if !link.is_up() {
             return BTreeMap::new();
@@ -66,7 +64,11 @@ impl<'a> Comparer<'a> {
         all.collect()
     }
 
-    pub(super) async fn compare(&mut self, key: &Log, bounds: Option<Bounds>) -> Result<Outcome, Fault> {
+    pub(super) async fn compare(
+        &mut self,
+        key: &TopicPartition,
+        bounds: Option<Bounds>,
+    ) -> Result<Outcome, Fault> {
         let link = self.link;
         if !link.is_up() {
             return Err(Fault::Transient("one of the clusters has no quorum".into()));
@@ -86,13 +88,18 @@ impl<'a> Comparer<'a> {
     }
 
     /// Compares a copy that no lane has, as far as it goes.
-    pub(super) async fn audit(&mut self, key: &Log) -> Result<Outcome, Fault> {
+    pub(super) async fn audit(&mut self, key: &TopicPartition) -> Result<Outcome, Fault> {
         let silent = || Fault::Transient("no leader reports the partition's offsets".into());
         let bounds = self.bounds(from_ref(key)).await.remove(key).ok_or_else(silent)?;
         self.read(key, &bounds, bounds.log.places(self.link.target.id).ok_or_else(silent)?).await
     }
 
-    async fn read(&mut self, key: &Log, bounds: &Bounds, places: &Places) -> Result<Outcome, Fault> {
+    async fn read(
+        &mut self,
+        key: &TopicPartition,
+        bounds: &Bounds,
+        places: &Places,
+    ) -> Result<Outcome, Fault> {
         let Bounds { log, acknowledged, target, source } = bounds;
         let now = i64::try_from(Clock::unix_ms()).unwrap_or(0);
         let Policy { tombstones, retention, .. } = self.policy(&key.0).await?;
@@ -178,7 +185,7 @@ fn whole(places: Option<&Places>) -> Result<&Places, Fault> {
 }
 
 /// A copy that does not get further is equal up to its end, but must not pass.
-fn check_running(link: &Link, key @ (topic, _): &Log, is_behind: bool) -> Result<(), Fault> {
+fn check_running(link: &Link, key @ (topic, _): &TopicPartition, is_behind: bool) -> Result<(), Fault> {
     let (topics, known) =
         (link.progress.borrow().topics.clone(), link.partitions().get(key).cloned().unwrap_or_default());
     if let Some(why) = known.need() {

@@ -5,10 +5,13 @@ use super::{
     ATTEMPTS, PAUSE,
     compare::{Digest, Records},
 };
-use crate::kafka::{Brokers, Log};
-use pointsman_core::log::{
-    OPEN, Span,
-    copy::{BadBatch, Fetched, is_filler},
+use crate::kafka::Brokers;
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        OPEN, Span,
+        copy::{BadBatch, Fetched, is_filler},
+    },
 };
 use std::{collections::VecDeque, ops::Range, slice::from_ref};
 use tokio::{task::spawn_blocking, time::sleep};
@@ -18,7 +21,7 @@ const BUFFERED: usize = 100_000;
 
 pub(super) struct Reader<'a> {
     brokers: &'a mut Brokers,
-    log: &'a Log,
+    log: &'a TopicPartition,
     spans: &'a [Span],
     /// What the cluster has.
     offsets: Range<i64>,
@@ -30,7 +33,7 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     pub(super) fn new(
         brokers: &'a mut Brokers,
-        log: &'a Log,
+        log: &'a TopicPartition,
         spans: &'a [Span],
         offsets: Range<i64>,
     ) -> Self {

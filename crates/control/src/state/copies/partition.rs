@@ -3,7 +3,7 @@
 use crate::{
     clock::Clock,
     kafka::{
-        Admin, CallError, Connection, Log,
+        Admin, CallError, Connection,
         admin::{
             offsets::{END, START},
             records::Results,
@@ -13,6 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_core::{
+    TopicPartition,
     config::Address,
     limits::{COPY_CHUNK, COPY_RETENTION, COPY_TIMEOUT},
     support::error,
@@ -22,7 +23,6 @@ use pointsman_wire::record;
 use std::{io::ErrorKind, ops::Range, slice, sync::Arc};
 use tokio::{task::JoinSet, time::timeout};
 
-const TOPIC_ALREADY_EXISTS: i16 = 36;
 /// How long a broker may wait for its followers or its controller: less than [`COPY_TIMEOUT`].
 const BROKER_WAIT_MS: i32 = 2_500;
 
@@ -30,7 +30,7 @@ const BROKER_WAIT_MS: i32 = 2_500;
 #[derive(Debug)]
 pub(crate) struct Partition {
     leader: Connection,
-    log: Log,
+    log: TopicPartition,
 }
 
 impl Partition {
@@ -128,7 +128,7 @@ fn only<T>(results: Results<T>) -> Result<T, CallError> {
 
 async fn create_topic(controller: &mut Connection, topic: NewTopic<'_>) -> Result<(), CallError> {
     match in_time(Admin::Broker(controller).create(topic, false)).await {
-        Err(CallError::Code { code: TOPIC_ALREADY_EXISTS, .. }) => Ok(()),
+        Err(CallError::Code { code: error::TOPIC_ALREADY_EXISTS, .. }) => Ok(()),
         Err(CallError::Code { code, text, .. }) if code != error::TOPIC_AUTHORIZATION_FAILED => {
             let text = text.as_deref().unwrap_or("the cluster gives no reason");
             Err(CallError::NotCreated(code, text.replace(char::is_control, " ")))

@@ -2,11 +2,12 @@
 
 use super::Task;
 use crate::kafka::{
-    Admin, CallError, Connection, Log,
+    Admin, CallError, Connection,
     admin::offsets::{END, START},
     client::asker::Wanted,
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::LogOffsets,
     config::Address,
     limits::{ENDS_WAIT, OFFSETS_INTERVAL, OFFSETS_POLL},
@@ -22,7 +23,7 @@ use tokio::{
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The logs that a broker was asked for, and the offsets that it has named, each with its index.
-type Answer = (Vec<Log>, Vec<(usize, i64)>);
+type Answer = (Vec<TopicPartition>, Vec<(usize, i64)>);
 
 impl Task {
     /// Polls until two results in a row are equal: the high watermark follows the last write after a moment. If others write to the cluster, the
@@ -138,7 +139,7 @@ async fn poll(
     broker: &Address,
     dialer: &Dialer,
     kept: Option<Connection>,
-    (logs, which): (&[Log], i64),
+    (logs, which): (&[TopicPartition], i64),
 ) -> Result<(Connection, Vec<(usize, i64)>), CallError> {
     let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
     let mut found = Vec::new();

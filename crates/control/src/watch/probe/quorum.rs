@@ -11,7 +11,11 @@
 
 use super::fair::{Timed, fair};
 use crate::kafka::{Admin, CallError, Connection};
-use pointsman_core::{config::Address, limits::METADATA_QUORUM_GRACE};
+use pointsman_core::{
+    config::Address,
+    limits::METADATA_QUORUM_GRACE,
+    support::error::{CLUSTER_AUTHORIZATION_FAILED, TOPIC_AUTHORIZATION_FAILED},
+};
 use pointsman_socket::Dialer;
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -19,8 +23,6 @@ use std::{
 };
 use tokio::time::{Instant, sleep};
 
-const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
-const CLUSTER_AUTHORIZATION_FAILED: i16 = 31;
 /// Time until an unsupported or forbidden request is tried again, because versions and rights may change.
 const ASK_AGAIN: Duration = Duration::from_secs(60);
 

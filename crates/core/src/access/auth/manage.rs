@@ -5,7 +5,13 @@ use super::{
     scram::{Credential, Hash, allowed},
     users::{User, Users},
 };
-use crate::support::work::{Late, UNFINISHED};
+use crate::support::{
+    error::{
+        DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND, UNACCEPTABLE_CREDENTIAL, UNKNOWN_SERVER_ERROR,
+        UNSUPPORTED_SASL_MECHANISM,
+    },
+    work::{Late, UNFINISHED},
+};
 use pointsman_wire::{ApiKey, value::Struct};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,12 +20,6 @@ use std::{
     sync::Arc,
 };
 
-/// The users file cannot be read or written.
-const FILE_FAILED: i16 = -1;
-const UNSUPPORTED_MECHANISM: i16 = 33;
-const NOT_FOUND: i16 = 91;
-const DUPLICATE: i16 = 92;
-const UNACCEPTABLE: i16 = 93;
 /// As many bytes as any client makes: Kafka's own take some 30.
 const LONGEST_SALT: usize = 1024;
 
@@ -80,14 +80,14 @@ impl UsersRequest {
     pub fn done(mut self, stored: Result<(), String>) {
         self.answer.give(match stored {
             Ok(()) => take(&mut self.response),
-            Err(why) => refused(&self.request, FILE_FAILED, &why),
+            Err(why) => refused(&self.request, UNKNOWN_SERVER_ERROR, &why),
         });
     }
 }
 
 impl Drop for UsersRequest {
     fn drop(&mut self) {
-        self.answer.give_first(|| refused(&self.request, FILE_FAILED, UNFINISHED));
+        self.answer.give_first(|| refused(&self.request, UNKNOWN_SERVER_ERROR, UNFINISHED));
     }
 }
 
@@ -99,7 +99,7 @@ fn code(hash: Hash) -> i8 {
 fn hash(user: &Struct) -> Result<Hash, Fault> {
     let wanted = user.int("Mechanism");
     let found = Hash::ALL.into_iter().find(|hash| i64::from(code(*hash)) == wanted);
-    found.ok_or_else(|| (UNSUPPORTED_MECHANISM, "Unknown SCRAM mechanism".into()))
+    found.ok_or_else(|| (UNSUPPORTED_SASL_MECHANISM, "Unknown SCRAM mechanism".into()))
 }
 
 /// Names the users that are asked for, or all, with their mechanisms.
@@ -110,8 +110,12 @@ fn describe(users: &Users, request: &Struct) -> Struct {
         asked = users.0.keys().map(|name| (&**name, 1)).collect();
     }
     let describe = |(name, times): (&str, usize)| match users.0.get(name) {
-        _ if times > 1 => refusal(name, DUPLICATE, "A user cannot be described twice in the same request"),
-        None => refusal(name, NOT_FOUND, "Attempt to describe a user credential that does not exist"),
+        _ if times > 1 => {
+            refusal(name, DUPLICATE_RESOURCE, "A user cannot be described twice in the same request")
+        }
+        None => {
+            refusal(name, RESOURCE_NOT_FOUND, "Attempt to describe a user credential that does not exist")
+        }
         Some(user) => {
             let info = |c: &Credential| {
                 let iterations = i32::try_from(c.iterations()).unwrap_or(i32::MAX);
@@ -141,7 +145,7 @@ fn alter(users: &Users, request: &Struct) -> (Changes, Struct) {
         let place = (name, wish.int("Mechanism"));
         let done = if !named.insert(place) {
             let words = "A user credential cannot be altered twice in the same request";
-            Err((DUPLICATE, words.to_owned()))
+            Err((DUPLICATE_RESOURCE, words.to_owned()))
         } else if sets {
             set(user, wish)
         } else {
@@ -168,22 +172,22 @@ fn delete(user: &mut User, wish: &Struct) -> Result<(), Fault> {
     if user.remove(hash(wish)?) {
         return Ok(());
     }
-    Err((NOT_FOUND, "Attempt to delete a user credential that does not exist".into()))
+    Err((RESOURCE_NOT_FOUND, "Attempt to delete a user credential that does not exist".into()))
 }
 
 fn set(user: &mut User, wish: &Struct) -> Result<(), Fault> {
     let hash = hash(wish)?;
     if wish.str("Name").is_empty() {
-        return Err((UNACCEPTABLE, "Username must not be empty".into()));
+        return Err((UNACCEPTABLE_CREDENTIAL, "Username must not be empty".into()));
     }
-    let iterations =
-        allowed(u32::try_from(wish.int("Iterations")).unwrap_or(0)).map_err(|why| (UNACCEPTABLE, why))?;
+    let iterations = allowed(u32::try_from(wish.int("Iterations")).unwrap_or(0))
+        .map_err(|why| (UNACCEPTABLE_CREDENTIAL, why))?;
     let bytes = |name: &str| wish.bytes(name).map(|bytes| bytes.to_vec()).unwrap_or_default();
     let (salt, salted) = (bytes("Salt"), bytes("SaltedPassword"));
     if salt.is_empty() || salt.len() > LONGEST_SALT || salted.len() != hash.size() {
         let words =
             format!("expected a salt of 1 to {LONGEST_SALT} bytes and a salted password of {}", hash.size());
-        return Err((UNACCEPTABLE, words));
+        return Err((UNACCEPTABLE_CREDENTIAL, words));
     }
     user.set(Credential::of_salted(hash, &salted, salt, iterations));
     Ok(())
@@ -260,7 +264,7 @@ mod tests {
         assert_eq!(users.0.keys().collect::<Vec<_>>(), ["alice"]);
         let asked = vec![Struct::new().with("Name", "alice"), Struct::new().with("Name", "bob")];
         let found = describe(&users, &Struct::new().with("Users", asked));
-        assert_eq!(codes(&found), [("alice".into(), 0), ("bob".into(), NOT_FOUND)]);
+        assert_eq!(codes(&found), [("alice".into(), 0), ("bob".into(), RESOURCE_NOT_FOUND)]);
     }
 
     #[test]
@@ -274,12 +278,12 @@ mod tests {
         let (changes, answer) =
             alter(&Users::default(), &request(vec![deletion("none", first)], [sets, twice].concat()));
         let expected = [
-            ("", UNACCEPTABLE),
-            ("few", UNACCEPTABLE),
-            ("none", NOT_FOUND),
-            ("other", UNSUPPORTED_MECHANISM),
-            ("short", UNACCEPTABLE),
-            ("twice", DUPLICATE),
+            ("", UNACCEPTABLE_CREDENTIAL),
+            ("few", UNACCEPTABLE_CREDENTIAL),
+            ("none", RESOURCE_NOT_FOUND),
+            ("other", UNSUPPORTED_SASL_MECHANISM),
+            ("short", UNACCEPTABLE_CREDENTIAL),
+            ("twice", DUPLICATE_RESOURCE),
             ("well", 0),
         ];
         assert_eq!(codes(&answer), expected.map(|(name, code)| (name.to_owned(), code)));

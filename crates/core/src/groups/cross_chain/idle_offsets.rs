@@ -5,7 +5,7 @@
 //! in between, and its commits wait while it is renewed.
 
 use crate::{
-    Now, limits,
+    Now, TopicPartition, limits,
     support::table::{Kind, Table, Usage},
 };
 use std::{
@@ -13,9 +13,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// Topic and partition index.
-pub(crate) type Partition = (Arc<str>, i32);
-pub(crate) type Offsets = BTreeMap<Partition, i64>;
+pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 
 #[derive(Debug)]
 pub(crate) struct IdleOffsets(Mutex<Table<Box<str>, Group>>);
@@ -83,7 +81,7 @@ impl IdleOffsets {
         let mut idle = std::mem::replace(&mut group.found, found);
         idle.retain(|partition, offset| group.found.get(partition) == Some(offset));
         group.renewing = (idle.clone(), now + limits::MESH_SESSION);
-        let entry = |(topic, _): &Partition| 4 * size_of::<(Partition, i64)>() + topic.len();
+        let entry = |(topic, _): &TopicPartition| 4 * size_of::<(TopicPartition, i64)>() + topic.len();
         let bytes = name.len() + group.found.keys().map(entry).sum::<usize>();
         table.weigh(name, bytes);
         idle
@@ -96,7 +94,7 @@ impl IdleOffsets {
     }
 
     /// Notes a commit. Returns false if it has to be retried, because one of its partitions is being renewed.
-    pub(crate) fn admit_commit(&self, group: &str, partitions: &[Partition], now: Now) -> bool {
+    pub(crate) fn admit_commit(&self, group: &str, partitions: &[TopicPartition], now: Now) -> bool {
         let mut table = self.table();
         let Some(Group { found, renewing: (renewing, until), .. }) = table.peek_mut(group) else {
             return true;

@@ -10,7 +10,7 @@
 
 use super::{Key, Member, Members, Standing, Table};
 use crate::{
-    Now,
+    Now, TopicPartition,
     limits::{INHERITED_MEMBERS, LONGEST_SESSION, MEMBERS_OF_GROUP, SAVED_MEMBERS},
 };
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,7 @@ pub(super) struct Inheritance {
     /// The groups that were reset, and until when their removed members may appear. Bounded by [`SAVED_MEMBERS`].
     resets: BTreeMap<Box<str>, Now>,
     /// The partitions in which a reader has waited at the end of a siding. Bounded by [`SAVED_MEMBERS`].
-    sidings: BTreeSet<(Arc<str>, i32)>,
+    sidings: BTreeSet<TopicPartition>,
     /// How many of them there were when each group was checked. Bounded by [`SAVED_MEMBERS`].
     checked: BTreeMap<Box<str>, usize>,
 }

@@ -4,14 +4,12 @@
 //! one finds neither a marker nor a beginning. What a producer has open at such a seal is one transaction: the next begins only after all markers.
 //! That ends only if producers wait. An asynchronous chain makes one pass, and [withholds](Draft::withhold) what that has torn.
 
-use super::{
-    Journal, Manifest, Partition, Phase, Producer, Seal, Tail, Withheld, beginnings, transaction::add_offsets,
-};
-use crate::limits::JOURNAL_WITHHELD_MS;
+use super::{Journal, Manifest, Phase, Producer, Seal, Tail, Withheld, beginnings, transaction::add_offsets};
 use crate::log::{
     Rule, Span,
     copy::{BadBatch, Fetched, FetchedBatch},
 };
+use crate::{TopicPartition, limits::JOURNAL_WITHHELD_MS};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use std::{
@@ -23,10 +21,10 @@ use uuid::Uuid;
 /// See the module.
 #[derive(Debug)]
 pub struct Draft {
-    tails: BTreeMap<Partition, Tail>,
-    changed: BTreeSet<Partition>,
+    tails: BTreeMap<TopicPartition, Tail>,
+    changed: BTreeSet<TopicPartition>,
     /// The beginnings at the last seal, if that was whole.
-    sealed: BTreeSet<(Producer, Partition, i64)>,
+    sealed: BTreeSet<(Producer, TopicPartition, i64)>,
     /// The producers of which a marker was read.
     marked: BTreeSet<Producer>,
     has_news: bool,
@@ -39,7 +37,7 @@ pub struct Trim {
     data: i64,
     bytes: u64,
     /// With [`Tail::born`].
-    ends: Vec<(Partition, i64, i64)>,
+    ends: Vec<(TopicPartition, i64, i64)>,
 }
 
 impl Draft {
@@ -64,7 +62,7 @@ impl Draft {
     }
 
     /// As they are now.
-    pub fn tails(&self) -> &BTreeMap<Partition, Tail> {
+    pub fn tails(&self) -> &BTreeMap<TopicPartition, Tail> {
         &self.tails
     }
 
@@ -74,7 +72,13 @@ impl Draft {
     }
 
     /// Begins a tail at a stable offset, before any batch is read.
-    pub fn begin(&mut self, partition: Partition, (ids, open): ([Uuid; 2], &Span), stable: i64, epoch: i32) {
+    pub fn begin(
+        &mut self,
+        partition: TopicPartition,
+        (ids, open): ([Uuid; 2], &Span),
+        stable: i64,
+        epoch: i32,
+    ) {
         let tail = Tail {
             ids: ids.map(|id| id.as_u64_pair()),
             span: (open.cluster, open.first, open.real),
@@ -89,7 +93,7 @@ impl Draft {
     }
 
     /// Gives up tails.
-    pub fn remove(&mut self, is_gone: impl Fn(&Partition, &Tail) -> bool) {
+    pub fn remove(&mut self, is_gone: impl Fn(&TopicPartition, &Tail) -> bool) {
         let gone = self.tails.extract_if(.., |partition, tail| is_gone(partition, tail));
         self.changed.extend(gone.map(|(partition, _)| partition));
     }
@@ -101,13 +105,13 @@ impl Draft {
     }
 
     /// The leader of this epoch has all of a tail.
-    pub fn confirm(&mut self, partition: &Partition, epoch: i32) {
+    pub fn confirm(&mut self, partition: &TopicPartition, epoch: i32) {
         self.tails.get_mut(partition).into_iter().for_each(|tail| tail.epoch = epoch);
         self.changed.insert(partition.clone());
     }
 
     /// Takes a fetch from the end of a tail. Returns its complete batches, which have to be [written](Self::note_data).
-    pub fn read(&mut self, partition: &Partition, fetched: &Fetched) -> Result<Bytes, BadBatch> {
+    pub fn read(&mut self, partition: &TopicPartition, fetched: &Fetched) -> Result<Bytes, BadBatch> {
         let batches = fetched.batches()?;
         batches.iter().for_each(|batch| self.add(partition, batch));
         self.changed.extend(batches.first().map(|_| partition.clone()));
@@ -141,7 +145,7 @@ impl Draft {
     }
 
     /// Whether a transaction lacks some of its markers, or may have them in a partition that could not be read.
-    pub fn is_torn(&self, unread: &BTreeSet<Partition>) -> bool {
+    pub fn is_torn(&self, unread: &BTreeSet<TopicPartition>) -> bool {
         self.unmarked().any(|beginning| self.sealed.contains(&beginning) || unread.contains(&beginning.1))
     }
 
@@ -153,8 +157,8 @@ impl Draft {
     }
 
     /// Returns whether the copies allow it. `copied`: the number at which one ends.
-    pub fn trim(&mut self, trim: &Trim, copied: impl Fn(&Partition, &Tail) -> i64) -> bool {
-        let is_needed = |(partition, born, end): &(Partition, i64, i64)| {
+    pub fn trim(&mut self, trim: &Trim, copied: impl Fn(&TopicPartition, &Tail) -> i64) -> bool {
+        let is_needed = |(partition, born, end): &(TopicPartition, i64, i64)| {
             let tail = self.tails.get(partition).filter(|tail| tail.born == *born);
             tail.is_some_and(|tail| copied(partition, tail).min(tail.stable()) < end + tail.shift())
         };
@@ -191,7 +195,7 @@ impl Draft {
         &mut self,
         journal: &Journal,
         new: &[Arc<Manifest>],
-        [exempt, unread]: [&BTreeSet<Partition>; 2],
+        [exempt, unread]: [&BTreeSet<TopicPartition>; 2],
         now_ms: i64,
     ) {
         let is_known = |manifest: &Manifest| {
@@ -245,12 +249,12 @@ impl Draft {
     }
 
     /// What the producers with a marker still have open.
-    fn unmarked(&self) -> impl Iterator<Item = (Producer, Partition, i64)> {
+    fn unmarked(&self) -> impl Iterator<Item = (Producer, TopicPartition, i64)> {
         let open = beginnings(&self.tails).filter(|(producer, ..)| self.marked.contains(producer));
         open.map(|(producer, partition, offset)| (producer, partition.clone(), offset))
     }
 
-    fn add(&mut self, partition: &Partition, batch: &FetchedBatch<'_>) {
+    fn add(&mut self, partition: &TopicPartition, batch: &FetchedBatch<'_>) {
         let (Some(tail), header) = (self.tails.get_mut(partition), &batch.header) else { return };
         let open = tail.unstable.beginnings().find(|((id, _), _)| *id == header.producer_id);
         tail.unstable.note(batch);

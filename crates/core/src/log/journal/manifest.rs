@@ -2,8 +2,8 @@
 //!
 //! No log says that, and an asynchronous chain does not wait for notes. So instances collect it in memory, and tell their peers.
 
-use super::{GroupOffsets, Journal, Partition, Producer, Tail, transaction::add_offsets};
-use crate::limits::MANIFEST_BYTES;
+use super::{GroupOffsets, Journal, Producer, Tail, transaction::add_offsets};
+use crate::{TopicPartition, limits::MANIFEST_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub struct Manifest {
     pub committer: Option<i64>,
     /// `None`: it was added, and has no batch yet.
     #[serde(with = "super::pairs")]
-    pub partitions: BTreeMap<Partition, Option<Batches>>,
+    pub partitions: BTreeMap<TopicPartition, Option<Batches>>,
     /// All that it will commit.
     pub offsets: GroupOffsets,
     /// How often these have changed.
@@ -91,22 +91,22 @@ impl Manifest {
     }
 
     /// The groups and partitions of its offsets.
-    pub fn inputs(&self) -> impl Iterator<Item = (&str, &Partition)> {
+    pub fn inputs(&self) -> impl Iterator<Item = (&str, &TopicPartition)> {
         self.offsets
             .iter()
             .flat_map(|(group, offsets)| offsets.iter().map(move |(partition, ..)| (&**group, partition)))
     }
 
     /// The partitions with batches.
-    pub fn parts(&self) -> impl Iterator<Item = (&Partition, Batches)> {
+    pub fn parts(&self) -> impl Iterator<Item = (&TopicPartition, Batches)> {
         self.partitions.iter().filter_map(|(partition, batches)| Some((partition, (*batches)?)))
     }
 
     /// The partitions whose marker these tails lack, each with the number of its last batch.
     pub(super) fn unmarked<'a>(
         &'a self,
-        tails: &'a BTreeMap<Partition, Tail>,
-    ) -> impl Iterator<Item = (&'a Partition, i64)> {
+        tails: &'a BTreeMap<TopicPartition, Tail>,
+    ) -> impl Iterator<Item = (&'a TopicPartition, i64)> {
         let lacks = |tail: &Tail, last| {
             last >= self.committer.and_then(|id| tail.beginning(id)).unwrap_or(tail.numbers().end)
         };
@@ -115,7 +115,7 @@ impl Manifest {
     }
 
     /// Whether one of these tails has a marker of it, and that is a commit's.
-    pub(super) fn is_committed(&self, tails: &BTreeMap<Partition, Tail>) -> bool {
+    pub(super) fn is_committed(&self, tails: &BTreeMap<TopicPartition, Tail>) -> bool {
         self.parts().any(|(partition, (_, last))| {
             tails.get(partition).zip(self.committer).is_some_and(|(tail, id)| {
                 tail.numbers().contains(&last)
@@ -127,7 +127,7 @@ impl Manifest {
 
 impl Journal {
     /// The number before which each transaction of a partition is whole here. The copy may go so far.
-    pub fn decided(&self, partition: &Partition) -> Option<i64> {
+    pub fn decided(&self, partition: &TopicPartition) -> Option<i64> {
         let firsts = self
             .withheld
             .iter()
@@ -143,7 +143,7 @@ impl Journal {
 
     /// Whether what a producer has open here is this transaction, with all its acknowledged batches.
     pub fn has_all_of(&self, producer: Producer, manifest: &Manifest) -> bool {
-        let is_there = |(partition, (first, last)): (&Partition, Batches)| {
+        let is_there = |(partition, (first, last)): (&TopicPartition, Batches)| {
             self.tails
                 .get(partition)
                 .is_some_and(|tail| tail.beginning(producer.0) == Some(first) && last < tail.numbers().end)

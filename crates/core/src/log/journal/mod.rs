@@ -12,7 +12,8 @@ pub use manifest::{Batches, Coverage, Manifest, Withheld};
 pub use parts::Parts;
 pub use transaction::{Event, GroupOffsets, Note, Phase, Producer, Transaction};
 
-use super::{ClusterId, Span, copy::Unstable, synchronous::Partition};
+use super::{ClusterId, Span, copy::Unstable};
+use crate::TopicPartition;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -39,7 +40,7 @@ pub struct Seal {
     after: Option<i64>,
     is_whole: bool,
     /// Those that have changed.
-    tails: Vec<(Partition, Option<Tail>)>,
+    tails: Vec<(TopicPartition, Option<Tail>)>,
     outcomes: Vec<(Producer, Phase)>,
     data: Vec<Range<i64>>,
     bytes: u64,
@@ -73,7 +74,7 @@ pub struct Journal {
     pub joins: u64,
     /// For the partitions of all topics with transactions.
     #[serde(with = "pairs")]
-    pub tails: BTreeMap<Partition, Tail>,
+    pub tails: BTreeMap<TopicPartition, Tail>,
     /// The offsets of the data that count. The last range may be empty.
     pub data: Vec<Range<i64>>,
     /// Their size.
@@ -179,7 +180,7 @@ impl Journal {
     }
 
     /// Where each open transaction begins in each partition.
-    pub fn beginnings(&self) -> impl Iterator<Item = (Producer, &Partition, i64)> {
+    pub fn beginnings(&self) -> impl Iterator<Item = (Producer, &TopicPartition, i64)> {
         beginnings(&self.tails)
     }
 
@@ -223,7 +224,9 @@ impl Journal {
     }
 }
 
-fn beginnings(tails: &BTreeMap<Partition, Tail>) -> impl Iterator<Item = (Producer, &Partition, i64)> {
+fn beginnings(
+    tails: &BTreeMap<TopicPartition, Tail>,
+) -> impl Iterator<Item = (Producer, &TopicPartition, i64)> {
     tails.iter().flat_map(|(partition, tail)| {
         tail.unstable.beginnings().map(move |(producer, offset)| (producer, partition, offset))
     })
@@ -231,11 +234,11 @@ fn beginnings(tails: &BTreeMap<Partition, Tail>) -> impl Iterator<Item = (Produc
 
 /// JSON has no maps with partitions as keys.
 mod pairs {
-    use super::{BTreeMap, Deserialize, Partition, Serialize};
+    use super::{BTreeMap, Deserialize, Serialize, TopicPartition};
     use serde::{Deserializer, Serializer};
 
     pub(super) fn serialize<S: Serializer, T: Serialize>(
-        map: &BTreeMap<Partition, T>,
+        map: &BTreeMap<TopicPartition, T>,
         to: S,
     ) -> Result<S::Ok, S::Error> {
         to.collect_seq(map)
@@ -243,7 +246,7 @@ mod pairs {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
         from: D,
-    ) -> Result<BTreeMap<Partition, T>, D::Error> {
-        Vec::<(Partition, T)>::deserialize(from).map(BTreeMap::from_iter)
+    ) -> Result<BTreeMap<TopicPartition, T>, D::Error> {
+        Vec::<(TopicPartition, T)>::deserialize(from).map(BTreeMap::from_iter)
     }
 }

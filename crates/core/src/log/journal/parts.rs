@@ -1,11 +1,11 @@
 //! A record of the data: a line of JSON with partitions and lengths, and then their batches as the active cluster has them.
 
-use super::Partition;
+use crate::TopicPartition;
 use bytes::Bytes;
 
 /// The content of such a record.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Parts(pub Vec<(Partition, Bytes)>);
+pub struct Parts(pub Vec<(TopicPartition, Bytes)>);
 
 impl Parts {
     /// The size of the batches.
@@ -25,7 +25,7 @@ impl Parts {
     /// `None`: the value has another form.
     pub fn decode(mut value: Bytes) -> Option<Self> {
         let line = value.split_to(value.iter().position(|byte| *byte == b'\n')? + 1);
-        let list: Vec<(Partition, usize)> = serde_json::from_slice(&line).ok()?;
+        let list: Vec<(TopicPartition, usize)> = serde_json::from_slice(&line).ok()?;
         let parts = list
             .into_iter()
             .map(|(partition, length)| (length <= value.len()).then(|| (partition, value.split_to(length))));

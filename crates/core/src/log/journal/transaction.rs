@@ -1,7 +1,10 @@
 //! What no log says of a transaction. Sessions see it, and hold their answers until the journal has it.
 
-use super::{Journal, Partition};
-use crate::limits::{JOURNAL_ENDED_MS, JOURNAL_OVERDUE_MS};
+use super::Journal;
+use crate::{
+    TopicPartition,
+    limits::{JOURNAL_ENDED_MS, JOURNAL_OVERDUE_MS},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +15,7 @@ use std::{
 /// A producer id and epoch.
 pub type Producer = (i64, i16);
 /// By group: the position and the metadata that a client has sent for each partition.
-pub type GroupOffsets = BTreeMap<Arc<str>, Vec<(Partition, i64, String)>>;
+pub type GroupOffsets = BTreeMap<Arc<str>, Vec<(TopicPartition, i64, String)>>;
 
 /// A request that has succeeded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,11 +37,11 @@ pub struct Note {
 #[serde(rename_all = "snake_case")]
 pub enum Event {
     /// It has added partitions.
-    Added(Vec<Partition>),
+    Added(Vec<TopicPartition>),
     /// It has written to these. Each has the client's sequence number that is 0 on the active cluster.
-    Wrote(Vec<(Partition, i32)>),
+    Wrote(Vec<(TopicPartition, i32)>),
     /// The same for all that it did before the standby joined. Other notes are newer.
-    Adopted(Vec<(Partition, i32)>),
+    Adopted(Vec<(TopicPartition, i32)>),
     /// It has added a group, or offsets of it.
     Offsets(GroupOffsets),
     /// It has ended the transaction with this [`Transaction::began`]. So a late repetition does not end the next one.
@@ -87,14 +90,14 @@ pub struct Transaction {
     /// When it has entered that phase, in Unix time.
     pub since_ms: i64,
     /// While it is open.
-    pub partitions: BTreeSet<Partition>,
+    pub partitions: BTreeSet<TopicPartition>,
     /// While it is open.
     pub offsets: GroupOffsets,
     /// The partitions of earlier transactions of this epoch, where sequence numbers do not begin at 0.
-    pub earlier: BTreeSet<Partition>,
+    pub earlier: BTreeSet<TopicPartition>,
     /// See [`Event::Wrote`]. They hold for the whole epoch.
     #[serde(with = "super::pairs")]
-    pub bases: BTreeMap<Partition, i32>,
+    pub bases: BTreeMap<TopicPartition, i32>,
 }
 
 impl Transaction {

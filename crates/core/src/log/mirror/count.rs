@@ -4,7 +4,7 @@
 //! the source has markers of transactions, or where the replication has copied records twice.
 
 use super::resumptions::Resumption;
-use crate::cluster::LogOffsets;
+use crate::{TopicPartition, cluster::LogOffsets};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The last measurement of the copy of one partition.
@@ -17,7 +17,7 @@ pub enum Copied {
 }
 
 /// By topic and partition.
-pub type Copies = BTreeMap<(Arc<str>, i32), Copied>;
+pub type Copies = BTreeMap<TopicPartition, Copied>;
 
 /// The logs of both clusters at a switch.
 #[derive(Debug, Default)]

@@ -1,6 +1,9 @@
 //! Where members continued after one switch. Only the first position of a group in a partition counts: later ones follow from it.
 
-use crate::limits::{MIRROR_BYTES, MIRROR_ENTRY};
+use crate::{
+    TopicPartition,
+    limits::{MIRROR_BYTES, MIRROR_ENTRY},
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
@@ -38,7 +41,7 @@ pub struct Resumption {
     /// The group.
     pub group: Arc<str>,
     /// The topic and the partition.
-    pub log: (Arc<str>, i32),
+    pub log: TopicPartition,
     /// Its last commit on the former cluster.
     pub committed: i64,
     /// The offset at which it continues on the new one.
@@ -65,7 +68,7 @@ struct Known {
     new: Vec<Resumption>,
 }
 
-type Pair = (Arc<str>, (Arc<str>, i32));
+type Pair = (Arc<str>, TopicPartition);
 
 impl Resumptions {
     /// Of a switch between these clusters.

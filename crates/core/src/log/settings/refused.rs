@@ -1,11 +1,7 @@
 //! Batches of a topic's history that its present settings refuse on a standby.
 
 use super::catalog::{AHEAD_MS, CLEANUP_POLICY, SIZE_LIMITS};
-
-const MESSAGE_TOO_LARGE: i16 = 10;
-const RECORD_LIST_TOO_LARGE: i16 = 18;
-const INVALID_TIMESTAMP: i16 = 32;
-const INVALID_RECORD: i16 = 87;
+use crate::support::error::{INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE};
 
 /// What a standby has refused, and so has to accept until the copy has caught up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

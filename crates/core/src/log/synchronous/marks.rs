@@ -1,6 +1,6 @@
 //! How far a standby has each log, and what answers are waiting for. A copier raises the marks, which wakes the sessions.
 
-use crate::log::journal::Note;
+use crate::{TopicPartition, log::journal::Note};
 use std::{
     collections::BTreeMap,
     ops::Range,
@@ -9,10 +9,8 @@ use std::{
 };
 use uuid::Uuid;
 
-/// A topic and the index of a partition.
-pub type Partition = (Arc<str>, i32);
 /// With the topic's [identity](crate::log::Topics::identity), because a topic that is created again begins at 0. Nil while the topic is unknown.
-pub type PartitionId = (Partition, Uuid);
+pub type PartitionId = (TopicPartition, Uuid);
 
 /// A standby has to have a partition, with all records before a number.
 #[derive(Debug, Clone)]
@@ -38,7 +36,7 @@ pub struct Wanted {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Job {
     /// The offsets of a group for these partitions.
-    Commit(Arc<str>, Vec<Partition>),
+    Commit(Arc<str>, Vec<TopicPartition>),
     /// What the producer with this id on the active cluster has just committed.
     Transaction(i64),
     /// The offsets that have changed, each after the records of its transaction.
@@ -185,7 +183,7 @@ impl Marks {
     }
 
     /// No lane of this instance has the partition any more.
-    pub fn release(&self, partition: &Partition) {
+    pub fn release(&self, partition: &TopicPartition) {
         let mut table = lock(&self.0);
         let all = (partition.clone(), Uuid::nil())..=(partition.clone(), Uuid::max());
         table.copied.range_mut(all).for_each(|(_, mark)| mark.is_local = false);

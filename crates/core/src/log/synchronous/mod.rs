@@ -9,7 +9,7 @@ mod recent;
 mod tests;
 mod transactional;
 
-pub use marks::{Errand, Job, Journaled, Marks, Need, Partition, PartitionId, Wanted};
+pub use marks::{Errand, Job, Journaled, Marks, Need, PartitionId, Wanted};
 pub use membership::{Input, Membership, TopicInput, Transition};
 pub use recent::RecentBatches;
 pub use transactional::TransactionalTopics;

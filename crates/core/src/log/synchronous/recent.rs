@@ -1,9 +1,9 @@
 //! The last batches of idempotent producers that went to a standby. A copy has the copier's producer id, so after a failover no broker
 //! recognises a resent batch.
 
-use super::marks::{Partition, lock};
+use super::marks::lock;
 use crate::{
-    Now,
+    Now, TopicPartition,
     fleet::facts::{BatchSource, CopiedBatch, Fact},
     limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
     log::{
@@ -45,7 +45,7 @@ impl RecentBatches {
     /// Notes batches of a span before they are copied. Returns false if they must not be, because the table is [sealed](Self::seal).
     pub fn note(
         &self,
-        (term, partition): (u32, &Partition),
+        (term, partition): (u32, &TopicPartition),
         span: &Span,
         fetched: &Fetched,
         now: Now,
@@ -81,7 +81,7 @@ impl RecentBatches {
     /// Another writer has pushed the copy of these numbers to an offset of a standby. A failover before the repair serves it from there.
     pub fn note_misplaced(
         &self,
-        (term, partition): (u32, &Partition),
+        (term, partition): (u32, &TopicPartition),
         numbers: &Range<i64>,
         (standby, offset): (ClusterId, i64),
     ) {

@@ -4,8 +4,8 @@
 
 use super::{Holder, Holders, Identity, Open, Renewal, Table};
 use crate::{
-    Now,
-    log::{Alias, ReplayStage, ReplayedTransaction, synchronous::Partition},
+    Now, TopicPartition,
+    log::{Alias, ReplayStage, ReplayedTransaction},
     producers::producer_ids::ProducerIds,
 };
 use std::{
@@ -67,7 +67,7 @@ impl Holders {
     }
 
     /// The client's sequence number that is 0 in a partition on the cluster of a term.
-    pub(crate) fn base(&self, client: Identity, term: i64, partition: &Partition) -> i32 {
+    pub(crate) fn base(&self, client: Identity, term: i64, partition: &TopicPartition) -> i32 {
         let mut table = self.table();
         let replayed = table.replayed_base(client, term, partition);
         let holder = table
@@ -125,7 +125,12 @@ impl Table {
         self.producers.get(&producer).is_none_or(|holder| holder.moved_to.is_none()).then_some(found)
     }
 
-    pub(super) fn replayed_base(&self, client: Identity, term: i64, partition: &Partition) -> Option<i32> {
+    pub(super) fn replayed_base(
+        &self,
+        client: Identity,
+        term: i64,
+        partition: &TopicPartition,
+    ) -> Option<i32> {
         self.alias(client.id, term).filter(|(epoch, _)| *epoch == client.epoch)?.1.begun_in(partition)
     }
 

@@ -12,7 +12,7 @@
 
 use super::{Holder, Holders, Identity, Open, Renewal, Table};
 use crate::{
-    Now,
+    Now, TopicPartition,
     fleet::lockstep::{Outlet, Scope},
     limits::{LOCKSTEP_PARTITIONS, REPLACED_PRODUCERS},
     log::journal::Manifest,
@@ -29,7 +29,7 @@ use std::{
 const TWO_CHAINS: i64 = i64::MAX;
 
 /// A partition, and the sequence number at which the client was when its id was renewed.
-type Begun = ((Arc<str>, i32), i32);
+type Begun = (TopicPartition, i32);
 
 /// What an entry adds: first sequence numbers, topics, and to the manifest.
 type Parts<'a> = (&'a [Begun], &'a [Arc<str>], Manifest);

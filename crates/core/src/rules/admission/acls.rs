@@ -3,7 +3,6 @@
 use super::{
     Guard, Ruling,
     echo::{Echo, PLAIN},
-    error,
 };
 use crate::{
     access::acl::{
@@ -13,7 +12,10 @@ use crate::{
     },
     config::acls::fault,
     limits,
-    support::work::{Late, UNFINISHED, Work},
+    support::{
+        error,
+        work::{Late, UNFINISHED, Work},
+    },
 };
 use pointsman_wire::value::Struct;
 use std::{collections::BTreeSet, sync::Arc};
@@ -37,7 +39,7 @@ type Fault = (i16, String);
 /// DescribeAcls.
 pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may_with_cluster(Describe) {
-        return Ruling::refused(error::CLUSTER);
+        return Ruling::refused(error::CLUSTER_AUTHORIZATION_FAILED);
     }
     let filter = match filter(request) {
         Ok(filter) => filter,
@@ -62,7 +64,7 @@ fn described(entries: &BTreeSet<Entry>, filter: &Filter) -> Struct {
 /// CreateAcls.
 pub(super) fn create(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may_with_cluster(Alter) {
-        return CREATED.refuse_all(request, error::CLUSTER);
+        return CREATED.refuse_all(request, error::CLUSTER_AUTHORIZATION_FAILED);
     }
     let wanted: Vec<_> = request.structs(CREATED.asked).map(entry).collect();
     if !guard.acls.is_writable() {
@@ -74,7 +76,7 @@ pub(super) fn create(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling 
 /// DeleteAcls.
 pub(super) fn delete(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may_with_cluster(Alter) {
-        return DELETED.refuse_all(request, error::CLUSTER);
+        return DELETED.refuse_all(request, error::CLUSTER_AUTHORIZATION_FAILED);
     }
     let filters: Vec<_> = request.structs(DELETED.asked).map(filter).collect();
     if !guard.acls.is_writable() {

@@ -3,9 +3,8 @@
 use super::{
     Guard, Ruling,
     echo::{Echo, NUMBERS, PARTITIONS, PLAIN, TOPICS},
-    error,
 };
-use crate::access::acl::Operation::Alter;
+use crate::{access::acl::Operation::Alter, support::error};
 use pointsman_wire::value::Struct;
 use std::collections::BTreeSet;
 
@@ -45,7 +44,8 @@ pub(super) fn alter_log_dirs(request: &mut Struct, _: i16, guard: &mut Guard) ->
     if guard.may_with_cluster(Alter) && !named.any(|topic| guard.refuses_reserved(Alter, topic.str("Name"))) {
         return Ruling::Pass;
     }
-    let topics = request.structs("Dirs").flat_map(|dir| MOVED.refuse_each(dir, error::CLUSTER));
+    let topics =
+        request.structs("Dirs").flat_map(|dir| MOVED.refuse_each(dir, error::CLUSTER_AUTHORIZATION_FAILED));
     Ruling::Answer(Struct::new().with(MOVED.answered, topics.collect::<Vec<_>>()))
 }
 
@@ -56,11 +56,12 @@ pub(super) fn alter_users(request: &mut Struct, _: i16, guard: &mut Guard) -> Ru
     }
     let named = ["Deletions", "Upsertions"].into_iter().flat_map(|array| request.structs(array));
     let users: BTreeSet<&str> = named.map(|user| user.str("Name")).collect();
-    let refuse = |user: &str| Struct::new().with("User", user).with("ErrorCode", error::CLUSTER);
+    let refuse =
+        |user: &str| Struct::new().with("User", user).with("ErrorCode", error::CLUSTER_AUTHORIZATION_FAILED);
     Ruling::Answer(Struct::new().with("Results", users.into_iter().map(refuse).collect::<Vec<_>>()))
 }
 
 /// Delegation tokens of a cluster are Pointsman's own there, and whoever had one would have its rights.
 pub(super) fn tokens(_: &mut Struct, _: i16, _: &mut Guard) -> Ruling {
-    Ruling::refused(error::TOKENS_NOT_ALLOWED)
+    Ruling::refused(error::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
 }

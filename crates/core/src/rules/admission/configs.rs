@@ -3,12 +3,14 @@
 use super::{
     Guard, Ruling,
     echo::{Echo, PLAIN},
-    error,
 };
-use crate::access::acl::{
-    CLUSTER,
-    Operation::{self, AlterConfigs, DescribeConfigs},
-    Resource,
+use crate::{
+    access::acl::{
+        CLUSTER,
+        Operation::{self, AlterConfigs, DescribeConfigs},
+        Resource,
+    },
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 
@@ -38,9 +40,9 @@ fn refusal(resource: &Value, operation: Operation, guard: &mut Guard) -> Option<
     let resource = resource.as_struct()?;
     let name = resource.str("ResourceName");
     let (kind, name, code) = match resource.int("ResourceType") {
-        TOPIC => (Resource::Topic, name, error::TOPIC),
-        GROUP => (Resource::Group, name, error::GROUP),
-        _ => (Resource::Cluster, CLUSTER, error::CLUSTER),
+        TOPIC => (Resource::Topic, name, error::TOPIC_AUTHORIZATION_FAILED),
+        GROUP => (Resource::Group, name, error::GROUP_AUTHORIZATION_FAILED),
+        _ => (Resource::Cluster, CLUSTER, error::CLUSTER_AUTHORIZATION_FAILED),
     };
     (!guard.may(operation, kind, name)).then_some(code)
 }

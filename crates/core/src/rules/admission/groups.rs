@@ -3,7 +3,6 @@
 use super::{
     Guard, Ruling,
     echo::{Echo, PLAIN, name},
-    error,
     ruling::{append, retain},
 };
 use crate::{
@@ -13,6 +12,7 @@ use crate::{
         Resource::{Cluster, Group, Topic, TransactionalId},
     },
     rules::k10_find_coordinator,
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 
@@ -26,14 +26,18 @@ const SECRET_TOPICS: &str = "The group has described topic(s) that the client is
 
 /// JoinGroup, Heartbeat, LeaveGroup, SyncGroup.
 pub(super) fn member(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
-    if guard.may(Read, Group, request.str("GroupId")) { Ruling::Pass } else { Ruling::refused(error::GROUP) }
+    if guard.may(Read, Group, request.str("GroupId")) {
+        Ruling::Pass
+    } else {
+        Ruling::refused(error::GROUP_AUTHORIZATION_FAILED)
+    }
 }
 
 /// FindCoordinator. Coordinators of share partitions are refused to everybody, elsewhere.
 pub(super) fn find_coordinator(request: &mut Struct, version: i16, guard: &mut Guard) -> Ruling {
     let (resource, code) = match request.int("KeyType") {
-        k10_find_coordinator::TRANSACTION => (TransactionalId, error::TRANSACTIONAL_ID),
-        0 => (Group, error::GROUP),
+        k10_find_coordinator::TRANSACTION => (TransactionalId, error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+        0 => (Group, error::GROUP_AUTHORIZATION_FAILED),
         _ => return Ruling::Pass,
     };
     let nowhere = |answer: Struct| answer.with("NodeId", -1).with("Port", -1).with("Host", "");
@@ -93,8 +97,9 @@ fn describe_each(
     guard: &mut Guard,
     shows: impl Fn(&Struct, &Guard) -> bool + Send + Sync + 'static,
 ) -> Ruling {
-    let (refused, left) =
-        echo.take(request, |group| (!guard.may(Describe, Group, name(group, ""))).then_some(error::GROUP));
+    let (refused, left) = echo.take(request, |group| {
+        (!guard.may(Describe, Group, name(group, ""))).then_some(error::GROUP_AUTHORIZATION_FAILED)
+    });
     if !left {
         return Ruling::parts(echo.answered, refused, left);
     }
@@ -104,7 +109,8 @@ fn describe_each(
         for group in answer.structs_mut("Groups").filter(|group| group.int("ErrorCode") == 0) {
             if !shows(group, &guard) {
                 let id = group.get("GroupId").clone();
-                *group = Struct::new().with("GroupId", id).with("ErrorCode", error::TOPIC);
+                *group =
+                    Struct::new().with("GroupId", id).with("ErrorCode", error::TOPIC_AUTHORIZATION_FAILED);
                 group.set("ErrorMessage", SECRET_TOPICS);
             } else if with_operations {
                 let operations = guard.operations(Group, group.str("GroupId"));
@@ -129,6 +135,8 @@ pub(super) fn list(_: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
 
 /// DeleteGroups.
 pub(super) fn delete(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
-    let refusal = |group: &Value| (!guard.may(Delete, Group, name(group, ""))).then_some(error::GROUP);
+    let refusal = |group: &Value| {
+        (!guard.may(Delete, Group, name(group, ""))).then_some(error::GROUP_AUTHORIZATION_FAILED)
+    };
     DELETED.sift(request, refusal)
 }

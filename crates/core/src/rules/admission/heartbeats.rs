@@ -1,21 +1,24 @@
 //! Heartbeats that join a group, and so name topics (KIP-848, share groups, Streams).
 
-use super::{Guard, Ruling, error, ruling::retain};
-use crate::access::acl::{
-    CLUSTER,
-    Operation::{Create, Describe, Read},
-    Resource::{Cluster, Group, Topic},
+use super::{Guard, Ruling, ruling::retain};
+use crate::{
+    access::acl::{
+        CLUSTER,
+        Operation::{Create, Describe, Read},
+        Resource::{Cluster, Group, Topic},
+    },
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 
 /// ConsumerGroupHeartbeat, ShareGroupHeartbeat: for who may read the group and see all topics that he names.
 pub(super) fn consumer(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Read, Group, request.str("GroupId")) {
-        return Ruling::refused(error::GROUP);
+        return Ruling::refused(error::GROUP_AUTHORIZATION_FAILED);
     }
     let mut names = request.array("SubscribedTopicNames").iter().filter_map(Value::as_str);
     if !names.all(|topic| guard.may(Describe, Topic, topic)) {
-        return Ruling::refused(error::TOPIC);
+        return Ruling::refused(error::TOPIC_AUTHORIZATION_FAILED);
     }
     // The cluster finds the topics of a pattern with Pointsman's rights.
     let guard = guard.clone();
@@ -33,14 +36,14 @@ pub(super) fn consumer(request: &mut Struct, _: i16, guard: &mut Guard) -> Rulin
 /// make.
 pub(super) fn streams(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Read, Group, request.str("GroupId")) {
-        return Ruling::refused(error::GROUP);
+        return Ruling::refused(error::GROUP_AUTHORIZATION_FAILED);
     }
     let parts = || request.nested("Topology").into_iter().flat_map(|t| t.structs("Subtopologies"));
     let visible = parts().flat_map(topics_of).all(|topic| guard.may(Describe, Topic, topic));
     let everywhere = guard.has(Create, Cluster, CLUSTER);
     let creatable = everywhere
         || parts().flat_map(internal_topics_of).all(|t| guard.exists(t) || guard.may(Create, Topic, t));
-    if visible && creatable { Ruling::Pass } else { Ruling::refused(error::TOPIC) }
+    if visible && creatable { Ruling::Pass } else { Ruling::refused(error::TOPIC_AUTHORIZATION_FAILED) }
 }
 
 /// All topics of a part of a topology.

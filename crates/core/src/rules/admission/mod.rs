@@ -34,18 +34,3 @@ pub use partitions::judge_partitions;
 pub use ruling::{Amendment, Ruling};
 pub use table::judge;
 pub(crate) use table::{is_local, passes_unread, refusal};
-
-/// Kafka's errors for those who lack a right.
-pub(crate) mod error {
-    pub(crate) const TOPIC: i16 = 29;
-    pub(crate) const GROUP: i16 = 30;
-    pub(crate) const CLUSTER: i16 = 31;
-    pub(crate) const TRANSACTIONAL_ID: i16 = 53;
-    pub(crate) const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
-    pub(crate) const UNKNOWN_TOPIC_ID: i16 = 100;
-    pub(crate) const OPERATION_NOT_ATTEMPTED: i16 = 55;
-    pub(crate) const TOKENS_NOT_ALLOWED: i16 = 64;
-    pub(crate) const INVALID_REQUEST: i16 = 42;
-    pub(crate) const POLICY_VIOLATION: i16 = 44;
-    pub(crate) const UNKNOWN_SERVER_ERROR: i16 = -1;
-}

@@ -3,12 +3,14 @@
 use super::{
     Amendment, Guard, Ruling,
     echo::{Echo, NUMBERS, PARTITIONS, PLAIN, TOPICS, name},
-    error,
     ruling::{append, retain},
 };
-use crate::access::acl::{
-    Operation::{Delete, Describe, Read, Write},
-    Resource::{Group, Topic, TransactionalId},
+use crate::{
+    access::acl::{
+        Operation::{Delete, Describe, Read, Write},
+        Resource::{Group, Topic, TransactionalId},
+    },
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::collections::{BTreeMap, VecDeque};
@@ -28,13 +30,13 @@ const DELETED: Echo = Echo { within: Some(&PARTITIONS), ..TOPICS };
 /// The error of a topic with which the client lacks a right.
 fn refusal(topic: &Value, operation: crate::access::acl::Operation, guard: &mut Guard) -> Option<i16> {
     let Some(name) = guard.topic_of(topic.as_struct()?, "Name") else { return Some(error::UNKNOWN_TOPIC_ID) };
-    (!guard.may(operation, Topic, &name)).then_some(error::TOPIC)
+    (!guard.may(operation, Topic, &name)).then_some(error::TOPIC_AUTHORIZATION_FAILED)
 }
 
 /// OffsetCommit.
 pub(super) fn commit(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Read, Group, request.str("GroupId")) {
-        return TOPICS.refuse_all(request, error::GROUP);
+        return TOPICS.refuse_all(request, error::GROUP_AUTHORIZATION_FAILED);
     }
     TOPICS.sift(request, |topic| refusal(topic, Read, guard))
 }
@@ -42,7 +44,7 @@ pub(super) fn commit(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling 
 /// TxnOffsetCommit.
 pub(super) fn commit_transaction(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Write, TransactionalId, request.str("TransactionalId")) {
-        return TOPICS.refuse_all(request, error::TRANSACTIONAL_ID);
+        return TOPICS.refuse_all(request, error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
     commit(request, 0, guard)
 }
@@ -50,7 +52,7 @@ pub(super) fn commit_transaction(request: &mut Struct, _: i16, guard: &mut Guard
 /// OffsetDelete.
 pub(super) fn delete(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Delete, Group, request.str("GroupId")) {
-        return Ruling::refused(error::GROUP);
+        return Ruling::refused(error::GROUP_AUTHORIZATION_FAILED);
     }
     DELETED.sift(request, |topic| refusal(topic, Read, guard))
 }
@@ -73,15 +75,19 @@ pub(super) fn fetch(request: &mut Struct, version: i16, guard: &mut Guard) -> Ru
 
 /// Refuses the group of an OffsetFetch that has only one.
 pub(super) fn refuse_fetch(request: &Struct, version: i16) -> Ruling {
-    let each = if version < OWN_ERROR { FETCHED.refuse_each(request, error::GROUP) } else { Vec::new() };
-    Ruling::Answer(Struct::new().with("ErrorCode", error::GROUP).with("Topics", each))
+    let each = if version < OWN_ERROR {
+        FETCHED.refuse_each(request, error::GROUP_AUTHORIZATION_FAILED)
+    } else {
+        Vec::new()
+    };
+    Ruling::Answer(Struct::new().with("ErrorCode", error::GROUP_AUTHORIZATION_FAILED).with("Topics", each))
 }
 
 /// Judges a request for the offsets of several groups. `field`: the name of a topic in it.
 fn sift_groups(topics: &Echo, field: &'static str, request: &mut Struct, guard: &mut Guard) -> Ruling {
     let (refused, left) = GROUPS.take(request, |group| {
         let group = group.as_struct()?.str("GroupId");
-        (!guard.may(Describe, Group, group)).then_some(error::GROUP)
+        (!guard.may(Describe, Group, group)).then_some(error::GROUP_AUTHORIZATION_FAILED)
     });
     if !left {
         return Ruling::parts("Groups", refused, left);
@@ -92,7 +98,9 @@ fn sift_groups(topics: &Echo, field: &'static str, request: &mut Struct, guard: 
     for group in request.structs_mut("Groups") {
         let (secret, _) = topics.take(group, |topic| match field {
             "Name" => refusal(topic, Describe, guard),
-            _ => (!guard.may(Describe, Topic, name(topic, field))).then_some(error::TOPIC),
+            _ => {
+                (!guard.may(Describe, Topic, name(topic, field))).then_some(error::TOPIC_AUTHORIZATION_FAILED)
+            }
         });
         edited |= !secret.is_empty();
         taken.entry(group.str("GroupId").to_owned()).or_default().push_back(secret);
@@ -131,7 +139,7 @@ const SHARED_CHANGED: Echo = Echo { answered: "Responses", within: Some(&PARTITI
 /// AlterShareGroupOffsets.
 pub(super) fn alter_share(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Read, Group, request.str("GroupId")) {
-        return Ruling::refused(error::GROUP);
+        return Ruling::refused(error::GROUP_AUTHORIZATION_FAILED);
     }
     share_topics(request, guard)
 }
@@ -139,12 +147,13 @@ pub(super) fn alter_share(request: &mut Struct, _: i16, guard: &mut Guard) -> Ru
 /// DeleteShareGroupOffsets.
 pub(super) fn delete_share(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     if !guard.may(Delete, Group, request.str("GroupId")) {
-        return Ruling::refused(error::GROUP);
+        return Ruling::refused(error::GROUP_AUTHORIZATION_FAILED);
     }
     share_topics(request, guard)
 }
 
 fn share_topics(request: &mut Struct, guard: &mut Guard) -> Ruling {
-    SHARED_CHANGED
-        .sift(request, |topic| (!guard.may(Read, Topic, name(topic, "TopicName"))).then_some(error::TOPIC))
+    SHARED_CHANGED.sift(request, |topic| {
+        (!guard.may(Read, Topic, name(topic, "TopicName"))).then_some(error::TOPIC_AUTHORIZATION_FAILED)
+    })
 }

@@ -1,7 +1,7 @@
 //! Requests whose partitions go to their leaders: refused ones are answered here, the others are sent.
 
 use super::{
-    Guard, error,
+    Guard,
     table::{Check, check},
 };
 use crate::{
@@ -11,6 +11,7 @@ use crate::{
         Resource::{Cluster, Topic, TransactionalId},
     },
     rules::request::{Scan, TopicRef},
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,
@@ -55,7 +56,7 @@ pub fn judge_partitions(
     if key == ApiKey::PRODUCE {
         // As in Kafka, one transactional batch without the right refuses the others too.
         let ((earlier, partitions), code) =
-            (scan.partitions.split_at_mut(first), NonZero::new(error::TRANSACTIONAL_ID));
+            (scan.partitions.split_at_mut(first), NonZero::new(error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED));
         let mut may_write =
             || transactional_id(version, body).is_some_and(|id| guard.may(Write, TransactionalId, id));
         if earlier.last().is_some_and(|earlier| earlier.refused == code)
@@ -86,7 +87,7 @@ pub fn judge_partitions(
 fn refusal(topic: &TopicRef, operation: Operation, guard: &mut Guard) -> Option<NonZero<i16>> {
     let code = match &topic.name {
         Some(name) if guard.may(operation, Topic, name) => return None,
-        Some(_) => error::TOPIC,
+        Some(_) => error::TOPIC_AUTHORIZATION_FAILED,
         // No client received this id, so it may be one of the cluster's own.
         None => error::UNKNOWN_TOPIC_ID,
     };

@@ -2,12 +2,12 @@
 
 use super::{
     echo::{Echo, PLAIN, TOPICS},
-    error::POLICY_VIOLATION,
     ruling::Ruling,
 };
 use crate::{
     config::traffic::{Policy, Setting},
     routes::TopicPattern,
+    support::error,
     traffic::label,
 };
 use pointsman_wire::{
@@ -21,7 +21,6 @@ const CREATE_PARTITIONS: ApiKey = ApiKey(37);
 const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
 const SHARE_GROUP_HEARTBEAT: ApiKey = ApiKey(76);
 const STREAMS_GROUP_HEARTBEAT: ApiKey = ApiKey(88);
-const INVALID_GROUP_ID: i16 = 24;
 /// `ResourceType` of a topic.
 const TOPIC: i64 = 2;
 const CREATED: Echo = Echo { asked: "Topics", answered: "Topics", copied: &[("Name", "Name")], ..PLAIN };
@@ -102,7 +101,7 @@ impl Policies<'_> {
                 return None;
             }
             messages.push(self.refusal("topic", name, &|policy| check(policy, element))?);
-            Some(POLICY_VIOLATION)
+            Some(error::POLICY_VIOLATION)
         });
         refused.iter_mut().zip(messages).for_each(|(result, message)| result.set("ErrorMessage", &*message));
         Ruling::parts(echo.answered, refused, left)
@@ -128,10 +127,10 @@ impl Policies<'_> {
         match self.refusal("group", group, &|policy| named(&policy.group_ids, group)) {
             None => Ruling::Pass,
             Some(_) if matches!(ApiKey(key), ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT) => {
-                TOPICS.refuse_all(request, INVALID_GROUP_ID)
+                TOPICS.refuse_all(request, error::INVALID_GROUP_ID)
             }
             Some(message) => Ruling::Answer(
-                Struct::new().with("ErrorCode", INVALID_GROUP_ID).with("ErrorMessage", &*message),
+                Struct::new().with("ErrorCode", error::INVALID_GROUP_ID).with("ErrorMessage", &*message),
             ),
         }
     }

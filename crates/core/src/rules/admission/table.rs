@@ -5,10 +5,11 @@ use super::{
     cluster::{self, ELECTED, QUOTAS, REASSIGNED, USERS},
     configs,
     echo::{Echo, PLAIN, name},
-    error, groups, heartbeats, offsets, share, topics, transactions,
+    groups, heartbeats, offsets, share, topics, transactions,
 };
-use crate::access::acl::Operation::{
-    self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write,
+use crate::{
+    access::acl::Operation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write},
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 
@@ -159,11 +160,13 @@ pub fn judge(key: i16, version: i16, request: &mut Struct, guard: &mut Guard) ->
             // ElectLeaders and AlterPartitionReassignments. Other requests copy no name into their answers.
             let Some((field, _)) = echo.copied.first() else { return Ruling::Pass };
             echo.sift(request, |topic| {
-                guard.refuses_reserved(operation, name(topic, field)).then_some(error::TOPIC)
+                guard
+                    .refuses_reserved(operation, name(topic, field))
+                    .then_some(error::TOPIC_AUTHORIZATION_FAILED)
             })
         }
-        Some(Cluster(_, echo)) => echo.refuse_all(request, error::CLUSTER),
+        Some(Cluster(_, echo)) => echo.refuse_all(request, error::CLUSTER_AUTHORIZATION_FAILED),
         Some(Own(judge)) => judge(request, version, guard),
-        None => Ruling::refused(error::CLUSTER),
+        None => Ruling::refused(error::CLUSTER_AUTHORIZATION_FAILED),
     }
 }

@@ -1,7 +1,6 @@
 //! Every api that is offered has its check, and every refusal can be written.
 
 use super::{
-    error,
     table::{check, judge},
     *,
 };
@@ -9,6 +8,7 @@ use crate::{
     access::acl::{AclsCell, Rights},
     rules,
     snapshot::topic_ids::TopicIds,
+    support::error,
 };
 use pointsman_wire::{sample::sample, tables, value::Pieces};
 use std::sync::Arc;
@@ -35,8 +35,15 @@ fn a_refusal_says_so_in_every_version() {
             }
             let response = tables::response(key, version).expect("offered");
             let bytes = Pieces::new(response, version).whole(&answer).expect("can be written");
-            let refusals = [error::TOPIC, error::GROUP, error::CLUSTER, error::TRANSACTIONAL_ID];
-            let refusals = refusals.iter().chain(&[error::TOKENS_NOT_ALLOWED, error::UNKNOWN_TOPIC_ID]);
+            let refusals = [
+                error::TOPIC_AUTHORIZATION_FAILED,
+                error::GROUP_AUTHORIZATION_FAILED,
+                error::CLUSTER_AUTHORIZATION_FAILED,
+                error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            ];
+            let refusals = refusals
+                .iter()
+                .chain(&[error::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, error::UNKNOWN_TOPIC_ID]);
             let mut codes = refusals.map(|code| code.to_be_bytes());
             assert!(
                 codes.any(|code| bytes.windows(2).any(|at| at == code)),

@@ -3,13 +3,15 @@
 use super::{
     Guard, Ruling,
     echo::{Echo, PLAIN, name},
-    error,
     ruling::{append, retain},
 };
-use crate::access::acl::{
-    CLUSTER,
-    Operation::{Alter, Create, Delete, Describe, DescribeConfigs},
-    Resource::{Cluster, Topic},
+use crate::{
+    access::acl::{
+        CLUSTER,
+        Operation::{Alter, Create, Delete, Describe, DescribeConfigs},
+        Resource::{Cluster, Topic},
+    },
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::collections::BTreeSet;
@@ -38,7 +40,7 @@ pub(super) fn metadata(request: &mut Struct, version: i16, guard: &mut Guard) ->
     let creates = !all && (version < ASKS_FOR_CREATION || request.bool("AllowAutoTopicCreation"));
     let (mut refused, _) = METADATA.take(request, |topic| {
         let topic = guard.topic_of(topic.as_struct()?, "Name")?;
-        (!guard.may(Describe, Topic, &topic)).then_some(error::TOPIC)
+        (!guard.may(Describe, Topic, &topic)).then_some(error::TOPIC_AUTHORIZATION_FAILED)
     });
     let mut edited = !refused.is_empty();
     if creates && !guard.has(Create, Cluster, CLUSTER) {
@@ -95,8 +97,10 @@ fn show_topics(answer: &mut Struct, all: bool, with_operations: bool, guard: &Gu
         if !visible(topic) {
             // A topic that was requested by an id that no client received.
             let id = topic.get("TopicId").clone();
-            *topic =
-                Struct::new().with("ErrorCode", error::TOPIC).with("Name", Value::Null).with("TopicId", id);
+            *topic = Struct::new()
+                .with("ErrorCode", error::TOPIC_AUTHORIZATION_FAILED)
+                .with("Name", Value::Null)
+                .with("TopicId", id);
         } else if with_operations && !topic.str("Name").is_empty() {
             topic.set("TopicAuthorizedOperations", guard.operations(Topic, topic.str("Name")));
         }
@@ -119,8 +123,9 @@ pub(super) fn describe_cluster(request: &mut Struct, _: i16, guard: &mut Guard) 
 /// DescribeTopicPartitions: as Metadata, in pages.
 pub(super) fn describe_partitions(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     let all = request.array("Topics").is_empty();
-    let (refused, left) = CREATED
-        .take(request, |topic| (!guard.may(Describe, Topic, name(topic, "Name"))).then_some(error::TOPIC));
+    let (refused, left) = CREATED.take(request, |topic| {
+        (!guard.may(Describe, Topic, name(topic, "Name"))).then_some(error::TOPIC_AUTHORIZATION_FAILED)
+    });
     let edited = !refused.is_empty();
     if edited && !left {
         return Ruling::parts("Topics", refused, left);
@@ -166,7 +171,7 @@ pub(super) fn create(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling 
         let topic = name(topic, "Name");
         let is_refused =
             if everywhere { guard.refuses_reserved(Create, topic) } else { !guard.may(Create, Topic, topic) };
-        is_refused.then_some(error::TOPIC)
+        is_refused.then_some(error::TOPIC_AUTHORIZATION_FAILED)
     });
     refused.iter_mut().for_each(|topic| topic.set("ErrorMessage", "Authorization failed."));
     if !left {
@@ -176,7 +181,7 @@ pub(super) fn create(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling 
     let change = move |answer: &mut Struct| {
         for topic in answer.structs_mut("Topics").filter(|topic| topic.int("ErrorCode") == 0) {
             if !guard.has(DescribeConfigs, Topic, topic.str("Name")) {
-                topic.set("TopicConfigErrorCode", error::TOPIC);
+                topic.set("TopicConfigErrorCode", error::TOPIC_AUTHORIZATION_FAILED);
                 topic.set("NumPartitions", -1);
                 topic.set("ReplicationFactor", -1);
                 topic.set("Configs", Vec::<Struct>::new());
@@ -212,19 +217,20 @@ pub(super) fn delete(request: &mut Struct, version: i16, guard: &mut Guard) -> R
 
 fn refuse_deletion(topic: &str, guard: &mut Guard) -> Option<i16> {
     if guard.has(Delete, Cluster, CLUSTER) {
-        return guard.refuses_reserved(Delete, topic).then_some(error::TOPIC);
+        return guard.refuses_reserved(Delete, topic).then_some(error::TOPIC_AUTHORIZATION_FAILED);
     }
     if !guard.may(Describe, Topic, topic) {
-        return Some(error::TOPIC);
+        return Some(error::TOPIC_AUTHORIZATION_FAILED);
     }
     if !guard.exists(topic) {
         return Some(error::UNKNOWN_TOPIC_OR_PARTITION).filter(|_| !guard.has(Delete, Topic, topic));
     }
-    (!guard.may(Delete, Topic, topic)).then_some(error::TOPIC)
+    (!guard.may(Delete, Topic, topic)).then_some(error::TOPIC_AUTHORIZATION_FAILED)
 }
 
 /// CreatePartitions.
 pub(super) fn create_partitions(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
-    PARTITIONS_ADDED
-        .sift(request, |topic| (!guard.may(Alter, Topic, name(topic, "Name"))).then_some(error::TOPIC))
+    PARTITIONS_ADDED.sift(request, |topic| {
+        (!guard.may(Alter, Topic, name(topic, "Name"))).then_some(error::TOPIC_AUTHORIZATION_FAILED)
+    })
 }

@@ -3,13 +3,15 @@
 use super::{
     Guard, Ruling,
     echo::{Echo, NUMBERS, PLAIN, name},
-    error,
     ruling::{append, retain},
 };
-use crate::access::acl::{
-    CLUSTER,
-    Operation::{Alter, ClusterAction, Describe, IdempotentWrite, Read, TwoPhaseCommit, Write},
-    Resource::{Cluster, Group, Topic, TransactionalId},
+use crate::{
+    access::acl::{
+        CLUSTER,
+        Operation::{Alter, ClusterAction, Describe, IdempotentWrite, Read, TwoPhaseCommit, Write},
+        Resource::{Cluster, Group, Topic, TransactionalId},
+    },
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 
@@ -53,10 +55,14 @@ pub(super) fn init_producer(request: &mut Struct, _: i16, guard: &mut Guard) -> 
     if let Some(id) = request.opt_str("TransactionalId") {
         let allowed = guard.may(Write, TransactionalId, id)
             && (!request.bool("Enable2Pc") || guard.may(TwoPhaseCommit, TransactionalId, id));
-        return if allowed { Ruling::Pass } else { Ruling::refused(error::TRANSACTIONAL_ID) };
+        return if allowed {
+            Ruling::Pass
+        } else {
+            Ruling::refused(error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        };
     }
     let allowed = guard.has_some(Write, Topic) || guard.may_with_cluster(IdempotentWrite);
-    if allowed { Ruling::Pass } else { Ruling::refused(error::CLUSTER) }
+    if allowed { Ruling::Pass } else { Ruling::refused(error::CLUSTER_AUTHORIZATION_FAILED) }
 }
 
 /// AddPartitionsToTxn: all partitions or none.
@@ -64,20 +70,20 @@ pub(super) fn add_partitions(request: &mut Struct, version: i16, guard: &mut Gua
     if version >= OF_BROKERS {
         let allowed =
             guard.may_with_cluster(ClusterAction) && !names_reserved(request, "Transactions", guard);
-        return if allowed { Ruling::Pass } else { Ruling::refused(error::CLUSTER) };
+        return if allowed { Ruling::Pass } else { Ruling::refused(error::CLUSTER_AUTHORIZATION_FAILED) };
     }
     if !guard.may(Write, TransactionalId, request.str("V3AndBelowTransactionalId")) {
-        return ADDED.refuse_all(request, error::TRANSACTIONAL_ID);
+        return ADDED.refuse_all(request, error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
     }
     let mut allowed = true;
     let answered = |topic: &Value| {
         let name = name(topic, "Name");
         let code = match guard.may(Write, Topic, name) {
-            false => error::TOPIC,
+            false => error::TOPIC_AUTHORIZATION_FAILED,
             true if guard.exists(name) => error::OPERATION_NOT_ATTEMPTED,
             true => error::UNKNOWN_TOPIC_OR_PARTITION,
         };
-        allowed &= code != error::TOPIC;
+        allowed &= code != error::TOPIC_AUTHORIZATION_FAILED;
         ADDED.refuse(topic, code)
     };
     let answered: Vec<Struct> = request.array(ADDED.asked).iter().map(answered).collect();
@@ -87,7 +93,9 @@ pub(super) fn add_partitions(request: &mut Struct, version: i16, guard: &mut Gua
 /// AddOffsetsToTxn.
 pub(super) fn add_offsets(request: &mut Struct, version: i16, guard: &mut Guard) -> Ruling {
     match end(request, version, guard) {
-        Ruling::Pass if !guard.may(Read, Group, request.str("GroupId")) => Ruling::refused(error::GROUP),
+        Ruling::Pass if !guard.may(Read, Group, request.str("GroupId")) => {
+            Ruling::refused(error::GROUP_AUTHORIZATION_FAILED)
+        }
         ruling => ruling,
     }
 }
@@ -95,14 +103,14 @@ pub(super) fn add_offsets(request: &mut Struct, version: i16, guard: &mut Guard)
 /// EndTxn.
 pub(super) fn end(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     let allowed = guard.may(Write, TransactionalId, request.str("TransactionalId"));
-    if allowed { Ruling::Pass } else { Ruling::refused(error::TRANSACTIONAL_ID) }
+    if allowed { Ruling::Pass } else { Ruling::refused(error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED) }
 }
 
 /// WriteTxnMarkers: for brokers, and for who may change the cluster.
 pub(super) fn write_markers(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     let allowed = guard.has(Alter, Cluster, CLUSTER) || guard.may_with_cluster(ClusterAction);
     let allowed = allowed && !names_reserved(request, "Markers", guard);
-    if allowed { Ruling::Pass } else { MARKERS.refuse_all(request, error::CLUSTER) }
+    if allowed { Ruling::Pass } else { MARKERS.refuse_all(request, error::CLUSTER_AUTHORIZATION_FAILED) }
 }
 
 fn names_reserved(request: &Struct, array: &str, guard: &mut Guard) -> bool {
@@ -113,7 +121,8 @@ fn names_reserved(request: &Struct, array: &str, guard: &mut Guard) -> bool {
 /// DescribeTransactions: with the topics that the client may see.
 pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     let (refused, left) = DESCRIBED.take(request, |id| {
-        (!guard.may(Describe, TransactionalId, name(id, ""))).then_some(error::TRANSACTIONAL_ID)
+        (!guard.may(Describe, TransactionalId, name(id, "")))
+            .then_some(error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
     });
     if !left {
         return Ruling::parts(DESCRIBED.answered, refused, left);

@@ -5,10 +5,11 @@
 use super::{
     Ruling,
     echo::TOPICS,
-    error,
     offsets::{GROUPS, refuse_fetch},
 };
-use crate::{rules::k11_join_group::subscribed_topics, snapshot::VirtualCluster, traffic::label};
+use crate::{
+    rules::k11_join_group::subscribed_topics, snapshot::VirtualCluster, support::error, traffic::label,
+};
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
@@ -48,17 +49,19 @@ pub(crate) fn judge(
     if request.has("Groups") {
         return GROUPS.sift(request, |group| {
             *why = Some(refusal(group.as_struct()?, seen)?);
-            Some(error::GROUP)
+            Some(error::GROUP_AUTHORIZATION_FAILED)
         });
     }
     *why = refusal(request, seen);
     match (why.as_deref(), key) {
         (None, _) => Ruling::Pass,
-        (_, ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT) => TOPICS.refuse_all(request, error::GROUP),
-        (_, ApiKey::OFFSET_FETCH) => refuse_fetch(request, version),
-        (Some(why), _) => {
-            Ruling::Answer(Struct::new().with("ErrorCode", error::GROUP).with("ErrorMessage", why))
+        (_, ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT) => {
+            TOPICS.refuse_all(request, error::GROUP_AUTHORIZATION_FAILED)
         }
+        (_, ApiKey::OFFSET_FETCH) => refuse_fetch(request, version),
+        (Some(why), _) => Ruling::Answer(
+            Struct::new().with("ErrorCode", error::GROUP_AUTHORIZATION_FAILED).with("ErrorMessage", why),
+        ),
     }
 }
 

@@ -8,8 +8,6 @@ use crate::{
 };
 use pointsman_wire::value::Struct;
 
-const FENCED_INSTANCE_ID: i16 = 82;
-
 #[derive(Debug)]
 pub(super) enum Check {
     Coordinator(Claim),
@@ -49,7 +47,7 @@ impl Check {
             (Self::Coordinator(claim), 0) => committers.accepted(claim, cx.active.producer_ids.term()),
             (
                 Self::Coordinator(claim),
-                error::ILLEGAL_GENERATION | error::UNKNOWN_MEMBER_ID | FENCED_INSTANCE_ID,
+                error::ILLEGAL_GENERATION | error::UNKNOWN_MEMBER_ID | error::FENCED_INSTANCE_ID,
             ) => committers.refused(claim),
             _ => {}
         }

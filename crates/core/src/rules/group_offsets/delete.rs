@@ -224,15 +224,14 @@ mod tests {
     #[test]
     fn it_is_deleted_if_one_cluster_had_it_and_none_refuses() {
         const NONE: i16 = error::GROUP_ID_NOT_FOUND;
-        const NON_EMPTY_GROUP: i16 = 68;
         let expected = [
             (0, 0, 0),
             (0, NONE, 0),
             (NONE, 0, 0),
             (NONE, NONE, NONE),
-            (0, NON_EMPTY_GROUP, NON_EMPTY_GROUP),
-            (NON_EMPTY_GROUP, 0, NON_EMPTY_GROUP),
-            (NONE, NON_EMPTY_GROUP, NON_EMPTY_GROUP),
+            (0, error::NON_EMPTY_GROUP, error::NON_EMPTY_GROUP),
+            (error::NON_EMPTY_GROUP, 0, error::NON_EMPTY_GROUP),
+            (NONE, error::NON_EMPTY_GROUP, error::NON_EMPTY_GROUP),
         ];
         for (one, other, both) in expected {
             assert_eq!(together(one, other), both, "{one} and {other}");

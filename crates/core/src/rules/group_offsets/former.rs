@@ -8,6 +8,7 @@ use super::{
     remembered::{self, Remembered},
 };
 use crate::{
+    TopicPartition,
     limits::STANDBY_TIMEOUT,
     log::{
         ClusterId, Entry, Generation, Log, Position, Stamp,
@@ -43,10 +44,8 @@ struct Group {
     is_all: bool,
     topics: BTreeSet<Arc<str>>,
     /// The partitions of these topics on each cluster that has answered.
-    stored: BTreeMap<ClusterId, BTreeMap<Place, Struct>>,
+    stored: BTreeMap<ClusterId, BTreeMap<TopicPartition, Struct>>,
 }
-
-type Place = (Arc<str>, i32);
 
 /// The entries of a partition on one chain, and what the client wrote with the newest.
 #[derive(Default)]
@@ -187,7 +186,7 @@ impl Lookup {
         all.any(|cluster| is_silent(cluster.foreign()) && is_copy(*cluster) != Some(true))
     }
 
-    fn is_current(&self, (topic, _): &Place, own: &Entries) -> bool {
+    fn is_current(&self, (topic, _): &TopicPartition, own: &Entries) -> bool {
         let moves = self.migrated.get(topic).map_or(0, |placement| placement.moves);
         own.all.iter().any(|(_, entry)| entry.moves() >= moves)
     }
@@ -232,7 +231,7 @@ impl Lookup {
         Ok(())
     }
 
-    fn own_entries(&self, group: &Group, place: &Place) -> Result<Entries, Unknown> {
+    fn own_entries(&self, group: &Group, place: &TopicPartition) -> Result<Entries, Unknown> {
         Entries::read(
             &self.logs,
             &group.id,
@@ -242,7 +241,7 @@ impl Lookup {
     }
 
     /// The entries that this chain would have if it had got the group's newest commit.
-    fn newest(&self, group: &Group, place: &Place, mut found: Entries) -> Result<Entries, Unknown> {
+    fn newest(&self, group: &Group, place: &TopicPartition, mut found: Entries) -> Result<Entries, Unknown> {
         let ((topic, index), home) = ((&*place.0, place.1), self.logs.clusters.home);
         let commits = self.logs.commits(topic, index).ok_or(Unknown)?;
         let (is_current, mut last) = (self.is_current(place, &found), commits.last(&found.all));
@@ -272,7 +271,12 @@ impl Lookup {
     }
 
     /// Whether a group has read records of this chain before it switched to a replica. Its checkpoint is newer than any other chain's commit.
-    fn has_unsynced_commit(&self, group: &Group, (topic, index): &Place, commits: &ChainCommits<'_>) -> bool {
+    fn has_unsynced_commit(
+        &self,
+        group: &Group,
+        (topic, index): &TopicPartition,
+        commits: &ChainCommits<'_>,
+    ) -> bool {
         let is_replica = commits.offsets == Offsets::Mirrored
             && commits.log.is_some_and(|log| log.own_spans().eq([log.open()]));
         let commit = || {
@@ -284,7 +288,12 @@ impl Lookup {
     }
 
     /// The group's commit on another chain: its moves and its number, and what the client wrote.
-    fn on_chain(&self, group: &Group, place: &Place, holder: ClusterId) -> Result<Option<Found>, Unknown> {
+    fn on_chain(
+        &self,
+        group: &Group,
+        place: &TopicPartition,
+        holder: ClusterId,
+    ) -> Result<Option<Found>, Unknown> {
         let ((topic, index), (chain, logs)) =
             ((&*place.0, place.1), self.migrated.holder(holder).ok_or(Unknown)?);
         let commits = logs.commits(topic, index).ok_or(Unknown)?;
@@ -371,7 +380,7 @@ impl Group {
         answer.set("Topics", others.cloned().collect::<Vec<_>>());
     }
 
-    fn get(&self, cluster: ClusterId, place: &Place) -> Option<&Struct> {
+    fn get(&self, cluster: ClusterId, place: &TopicPartition) -> Option<&Struct> {
         self.stored.get(&cluster)?.get(place)
     }
 }
@@ -381,7 +390,7 @@ impl Entries {
     fn read<'a>(
         logs: &OneLog,
         group: &str,
-        (topic, index): &Place,
+        (topic, index): &TopicPartition,
         stored: impl Iterator<Item = (ClusterId, &'a Struct)>,
     ) -> Result<Self, Unknown> {
         let (commits, mut found) = (logs.commits(topic, *index).ok_or(Unknown)?, Vec::new());

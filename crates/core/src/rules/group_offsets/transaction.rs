@@ -5,10 +5,10 @@
 
 use super::{Call, Next, Then, changed, commit::Commit, entries};
 use crate::{
-    Now,
+    Now, TopicPartition,
     groups::reported::Reported,
     limits::COMMITTED_WAIT,
-    log::{ClusterId, Entry, Position, Stamp, synchronous::Partition},
+    log::{ClusterId, Entry, Position, Stamp},
     producers::{
         holders::Identity,
         pending::{Offset, Pending},
@@ -71,7 +71,7 @@ impl OneLog {
     pub fn recovered_commit(
         &self,
         standby: ClusterId,
-        ((topic, index), offset, metadata): &(Partition, i64, String),
+        ((topic, index), offset, metadata): &(TopicPartition, i64, String),
         (found, home): (Option<Stamp>, bool),
     ) -> Option<(i64, String)> {
         let places = changed(self, topic, *index).filter(|_| *offset >= 0)?.places(standby)?;

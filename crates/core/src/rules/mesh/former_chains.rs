@@ -5,6 +5,7 @@ use crate::{
     log::Position,
     rules::commits::{self, groups},
     snapshot::Migrated,
+    support::error::POLICY_VIOLATION,
 };
 use pointsman_wire::{
     ApiKey,
@@ -13,7 +14,6 @@ use pointsman_wire::{
 use std::sync::Arc;
 
 const DESCRIBE_TOPIC_PARTITIONS: ApiKey = ApiKey(75);
-const POLICY_VIOLATION: i16 = 44;
 const NOT_RETIRED: &str =
     "a topic of this request is still on a former cluster too: run `pointsman migrate retire` first";
 

@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     log::{ClusterId, migration::Placement},
-    rules::admission::error::POLICY_VIOLATION,
     snapshot::Migrated,
     support::error,
 };
@@ -29,7 +28,7 @@ pub(super) fn reaches_former(migrated: &Migrated, request: &Struct) -> bool {
 
 pub(super) fn alter(begin: Begin, asked: Asked, migrated: Arc<Migrated>, request: Struct) -> Next {
     if request.structs("Resources").any(|resource| begins_compaction(&migrated, resource)) {
-        return Next::Answer(failed(&request, POLICY_VIOLATION, NOT_RETIRED));
+        return Next::Answer(failed(&request, error::POLICY_VIOLATION, NOT_RETIRED));
     }
     let fallback = failed(&request, error::BROKER_NOT_AVAILABLE, NO_CLUSTER);
     let first = answered(begin, &asked, request.clone(), fallback);

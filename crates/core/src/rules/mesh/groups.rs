@@ -8,8 +8,6 @@ use pointsman_wire::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-const NON_EMPTY_GROUP: i16 = 68;
-
 /// What each chain says of one group.
 type Entries = Vec<(ChainIndex, Struct)>;
 
@@ -176,7 +174,7 @@ fn delete_described(asked: &Asked, request: Struct, described: &BTreeMap<String,
             .flatten()
             .any(|(_, entry)| is_retriable(entry.i16("ErrorCode")));
         if asked.state().members.has_live_member(&group, asked.now) {
-            refused.push(failed(&group, NON_EMPTY_GROUP));
+            refused.push(failed(&group, error::NON_EMPTY_GROUP));
         } else if is_unavailable {
             refused.push(failed(&group, error::COORDINATOR_LOAD_IN_PROGRESS));
         } else {

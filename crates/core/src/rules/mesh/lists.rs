@@ -22,9 +22,10 @@ pub(super) fn every(
 
 /// An error if no chain has answered, or if one refuses. A cluster without an authorizer has no ACLs.
 pub(super) fn listed(answers: Answers, array: &'static str) -> Struct {
-    const SECURITY_DISABLED: i16 = 54;
-    if let Some(refusal) =
-        answers.iter().flatten().find(|answer| !matches!(answer.i16("ErrorCode"), 0 | SECURITY_DISABLED))
+    if let Some(refusal) = answers
+        .iter()
+        .flatten()
+        .find(|answer| !matches!(answer.i16("ErrorCode"), 0 | error::SECURITY_DISABLED))
     {
         return refusal.clone();
     }
@@ -72,13 +73,12 @@ pub(super) fn describe_transactions(asked: &Asked, request: Struct) -> Next {
 
 /// A transactional id is known to each chain on which it has had a producer. An open transaction counts, or else the latest one.
 fn latest_transactions(mut answer: Struct) -> Struct {
-    const NOT_FOUND: i16 = 105;
     let rank = |state: &Struct| {
         let rank = match (state.i16("ErrorCode"), state.str("TransactionState")) {
             (0, "Ongoing" | "PrepareCommit" | "PrepareAbort") => 0,
             (0, "Empty") => 2,
             (0, _) => 1,
-            (NOT_FOUND, _) => 4,
+            (error::TRANSACTIONAL_ID_NOT_FOUND, _) => 4,
             _ => 3,
         };
         (rank, Reverse(state.int("TransactionStartTimeMs")))

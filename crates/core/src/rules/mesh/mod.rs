@@ -213,10 +213,9 @@ fn keep(answer: &mut Struct, array: &str, fits: impl Fn(&Struct) -> bool) {
 
 /// Whether an error says that the coordinator cannot be used at the moment.
 fn is_retriable(code: i16) -> bool {
-    const REQUEST_TIMED_OUT: i16 = 7;
     matches!(
         code,
-        REQUEST_TIMED_OUT
+        error::REQUEST_TIMED_OUT
             | error::COORDINATOR_LOAD_IN_PROGRESS
             | error::COORDINATOR_NOT_AVAILABLE
             | error::NOT_COORDINATOR

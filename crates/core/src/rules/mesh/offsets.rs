@@ -36,9 +36,6 @@ use pointsman_wire::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Somebody has joined a group of that name on the cluster itself. To join again would change nothing.
-const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
-
 /// Topics of a request by chain, and those without a route.
 struct Shares {
     /// The home chain of the group.
@@ -91,7 +88,6 @@ fn member_error(answer: &Struct) -> Option<i16> {
 }
 
 fn is_about_member(code: i16) -> bool {
-    const FENCED_INSTANCE_ID: i16 = 82;
     matches!(
         code,
         error::COORDINATOR_LOAD_IN_PROGRESS
@@ -101,7 +97,7 @@ fn is_about_member(code: i16) -> bool {
             | error::UNKNOWN_MEMBER_ID
             | error::REBALANCE_IN_PROGRESS
             | error::GROUP_AUTHORIZATION_FAILED
-            | FENCED_INSTANCE_ID
+            | error::FENCED_INSTANCE_ID
             | error::FENCED_MEMBER_EPOCH
             | error::STALE_MEMBER_EPOCH
             | error::GROUP_ID_NOT_FOUND
@@ -113,7 +109,7 @@ fn softened(answer: Option<Struct>, topics: &[Value], as_member: bool) -> Struct
     softened_to(
         answer,
         topics,
-        if as_member { error::UNKNOWN_MEMBER_ID } else { INCONSISTENT_GROUP_PROTOCOL },
+        if as_member { error::UNKNOWN_MEMBER_ID } else { error::INCONSISTENT_GROUP_PROTOCOL },
     )
 }
 
@@ -275,7 +271,7 @@ impl Elsewhere {
     /// The error for a commit that a chain has refused because the group has members there.
     fn occupied(&self, chain: ChainIndex) -> i16 {
         match (self.shares_cluster(chain), self.request.str("MemberId")) {
-            (false, _) => INCONSISTENT_GROUP_PROTOCOL,
+            (false, _) => error::INCONSISTENT_GROUP_PROTOCOL,
             (true, "") => error::UNKNOWN_MEMBER_ID,
             // They are stale, and time out.
             (true, _) => error::COORDINATOR_LOAD_IN_PROGRESS,

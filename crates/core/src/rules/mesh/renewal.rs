@@ -5,8 +5,9 @@
 
 use super::{Answers, Asked, Next, Then};
 use crate::{
+    TopicPartition,
     access::acl::Operation,
-    groups::cross_chain::idle_offsets::{Offsets, Partition},
+    groups::cross_chain::idle_offsets::Offsets,
     rules::commits::{self, ONE_GROUP},
     snapshot::ChainIndex,
 };
@@ -65,13 +66,13 @@ fn renew(asked: Asked, group: String, fetched: &[(ChainIndex, Struct)], heartbea
     Next::Ask(calls, Then::new(then))
 }
 
-fn key(topic: &str, partition: &Struct) -> Partition {
+fn key(topic: &str, partition: &Struct) -> TopicPartition {
     (topic.into(), partition.i32("PartitionIndex"))
 }
 
 /// Notes an OffsetCommit or TxnOffsetCommit. Returns false if the client has to retry it.
 pub(super) fn admits(asked: &Asked, commit: &Struct) -> bool {
-    let mut partitions: Vec<Partition> = Vec::new();
+    let mut partitions: Vec<TopicPartition> = Vec::new();
     for topic in commit.structs("Topics") {
         let Some(name) = asked.name_of(topic, "Name") else { continue };
         partitions.extend(commits::indexes(topic).map(|index| (name.clone(), index)));

@@ -16,7 +16,7 @@ use crate::{
     producers::{holders::Identity, producer_ids::ProducerIds},
     rules::{
         commits::{failed, without_member},
-        transactions::{self, PRODUCER_FENCED, UNKNOWN_PRODUCER_ID},
+        transactions,
     },
     snapshot::ChainIndex,
     support::error,
@@ -27,8 +27,6 @@ use pointsman_wire::{
 };
 use std::collections::BTreeSet;
 
-const INVALID_TXN_STATE: i16 = 48;
-const OPERATION_NOT_ATTEMPTED: i16 = 55;
 /// The last version of AddPartitionsToTxn that clients send, and of AddOffsetsToTxn before KIP-890.
 const ADDED_BY_CLIENTS: i16 = 3;
 
@@ -92,7 +90,7 @@ fn abort_deferred(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     let then = |answers: Answers| {
         let unavailable = || Struct::new().with("ErrorCode", error::COORDINATOR_NOT_AVAILABLE);
         let answer = answers.into_iter().flatten().next().unwrap_or_else(unavailable);
-        Next::Answer(if answer.i16("ErrorCode") == INVALID_TXN_STATE {
+        Next::Answer(if answer.i16("ErrorCode") == error::INVALID_TXN_STATE {
             answer.with("ErrorCode", 0)
         } else {
             answer
@@ -102,7 +100,7 @@ fn abort_deferred(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
 }
 
 fn fence_code(knows_producer_fenced: bool) -> i16 {
-    if knows_producer_fenced { PRODUCER_FENCED } else { error::INVALID_PRODUCER_EPOCH }
+    if knows_producer_fenced { error::PRODUCER_FENCED } else { error::INVALID_PRODUCER_EPOCH }
 }
 
 fn fenced(knows_producer_fenced: bool) -> Next {
@@ -171,9 +169,9 @@ fn one_chain(
         _ => {
             let code = |chain: &Option<ChainIndex>| match chain {
                 None => error::UNKNOWN_TOPIC_OR_PARTITION,
-                Some(_) if has_unknown => OPERATION_NOT_ATTEMPTED,
+                Some(_) if has_unknown => error::OPERATION_NOT_ATTEMPTED,
                 Some(_) if is_version_2 => transactions::lost(asked.key, asked.version),
-                Some(_) => INVALID_TXN_STATE,
+                Some(_) => error::INVALID_TXN_STATE,
             };
             let codes = chains.iter().map(code).collect();
             let over_chains = if has_unknown { None } else { over_chains(asked, id, topics, open) };
@@ -287,8 +285,8 @@ fn commit_offsets(asked: &Asked, request: Struct) -> Next {
 /// An error of AddOffsetsToTxn as one that clients expect of TxnOffsetCommit.
 fn as_error_of_offsets(code: i16, version: i16) -> i16 {
     match code {
-        PRODUCER_FENCED => error::INVALID_PRODUCER_EPOCH,
-        UNKNOWN_PRODUCER_ID => transactions::lost(ApiKey::TXN_OFFSET_COMMIT, version),
+        error::PRODUCER_FENCED => error::INVALID_PRODUCER_EPOCH,
+        error::UNKNOWN_PRODUCER_ID => transactions::lost(ApiKey::TXN_OFFSET_COMMIT, version),
         _ if transactions::is_final(code) => code,
         // Every client of these versions retries this error, and kafkajs no other.
         _ if version < 2 => error::UNKNOWN_TOPIC_OR_PARTITION,

@@ -17,6 +17,7 @@ use crate::{
     limits,
     observe::{clients::Presence, metrics::CloseReason},
     session::{Close, ExchangeId, Output, Session, access::forward::Shown, pipeline::exchange::State},
+    support::error::{ILLEGAL_SASL_STATE, SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM},
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
@@ -25,9 +26,6 @@ use pointsman_wire::{
 };
 use std::{fmt, net::IpAddr, sync::Arc, task::Waker, time::Duration};
 
-const ILLEGAL_STATE: i16 = 34;
-const UNSUPPORTED_MECHANISM: i16 = 33;
-const FAILED: i16 = 58;
 const OTHER: Refusal = Refusal::Malformed("another principal than before");
 
 /// The login lifetime that a client receives. Never zero, which would mean that it does not end.
@@ -215,7 +213,7 @@ impl Session {
     /// Answers SaslHandshake. Where nobody logs in, the error is that of a broker's listener without SASL.
     pub(crate) fn handshake(&mut self, id: ExchangeId, frame: &[u8], out: &mut Output) {
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else {
-            return self.answer(id, &Struct::new().with("ErrorCode", ILLEGAL_STATE), out);
+            return self.answer(id, &Struct::new().with("ErrorCode", ILLEGAL_SASL_STATE), out);
         };
         if let Some(fault) = self.access.authentication.refused_token() {
             return self.turn_away(&fault.to_string(), out);
@@ -224,7 +222,7 @@ impl Session {
         let mechanism = wanted.as_ref().map_or("", |request| request.str("Mechanism"));
         self.access.authentication.login = realm.begin(mechanism);
         let is_offered = self.access.authentication.login.is_some();
-        let code = if is_offered { 0 } else { UNSUPPORTED_MECHANISM };
+        let code = if is_offered { 0 } else { UNSUPPORTED_SASL_MECHANISM };
         let names = realm.mechanisms.iter().map(|m| Value::from(m.name())).collect();
         let answer = Struct::new().with("ErrorCode", code).with("Mechanisms", Value::Array(names));
         self.answer(id, &answer, out);
@@ -239,13 +237,13 @@ impl Session {
     /// Takes a message of the conversation.
     pub(crate) fn authenticate(&mut self, id: ExchangeId, frame: &BytesMut, now: Now, out: &mut Output) {
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else {
-            return self.answer(id, &Struct::new().with("ErrorCode", ILLEGAL_STATE), out);
+            return self.answer(id, &Struct::new().with("ErrorCode", ILLEGAL_SASL_STATE), out);
         };
         let request = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
         let message = request.as_ref().and_then(|request| request.bytes("AuthBytes")).cloned();
         let Some(login) = self.access.authentication.login.take() else {
             let text = "SaslAuthenticate without a SaslHandshake before it";
-            let answer = Struct::new().with("ErrorCode", ILLEGAL_STATE).with("ErrorMessage", text);
+            let answer = Struct::new().with("ErrorCode", ILLEGAL_SASL_STATE).with("ErrorMessage", text);
             self.answer(id, &answer, out);
             return self.turn_away(text, out);
         };
@@ -378,7 +376,8 @@ impl Session {
         };
         if !unchecked {
             let text = "Authentication failed: invalid credentials";
-            let answer = Struct::new().with("ErrorCode", FAILED).with("ErrorMessage", text);
+            let answer =
+                Struct::new().with("ErrorCode", SASL_AUTHENTICATION_FAILED).with("ErrorMessage", text);
             self.answer(id, &answer, out);
         }
         self.turn_away(&why, out);

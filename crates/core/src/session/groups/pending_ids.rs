@@ -19,8 +19,6 @@ use pointsman_wire::{
     value::{self, Struct},
 };
 
-const INVALID_SESSION_TIMEOUT: i16 = 26;
-
 impl Session {
     /// Shortens the session timeout of a JoinGroup that only asks for an id. A static member joins at once, so it keeps its timeout.
     pub(super) fn shorten_pending(&self, id: ExchangeId, request: &mut Struct) {
@@ -35,7 +33,7 @@ impl Session {
         let exchange = self.exchange_of(id).filter(|e| e.scan.without_claims && self.may_shorten(id))?;
         let response = frame.clone().freeze().slice(4..);
         let (_, body) = value::decode_response(ApiKey::JOIN_GROUP.0, exchange.version, &response).ok()?;
-        if body.i16("ErrorCode") != INVALID_SESSION_TIMEOUT {
+        if body.i16("ErrorCode") != error::INVALID_SESSION_TIMEOUT {
             return None;
         }
         self.member.needs_own_timeout = true;

@@ -26,7 +26,6 @@ use pointsman_wire::{
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
-const OFFSET_OUT_OF_RANGE: i16 = 1;
 /// The timestamp by which ListOffsets asks for the start of a log.
 const LOG_START: i64 = -2;
 
@@ -108,7 +107,7 @@ impl Consumer<'_> {
                     seek.refuses_fetch(connection, offset, space, self.now)
                 });
                 is_refused |= refuses;
-                partitions.push(without_records(index, if refuses { OFFSET_OUT_OF_RANGE } else { 0 }));
+                partitions.push(without_records(index, if refuses { error::OFFSET_OUT_OF_RANGE } else { 0 }));
             }
             let key = if topic.has("TopicId") { "TopicId" } else { "Topic" };
             responses

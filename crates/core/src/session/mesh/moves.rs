@@ -4,7 +4,7 @@ use super::peer_of;
 use crate::{
     Now,
     access::acl::{Operation, Resource},
-    rules::{View, admission::error::POLICY_VIOLATION, numbers::epochs, request::Scan},
+    rules::{View, numbers::epochs, request::Scan},
     session::{
         ExchangeId, Output, Session,
         output::bad_request,
@@ -76,7 +76,7 @@ impl Session {
                 let topic = scan.topics[partition.topic].name.as_deref().unwrap_or_default();
                 if api.0 == ApiKey::DELETE_RECORDS && migrated.placements.has_hidden_copy(topic) {
                     // No offset of the copy is known to be that of a record.
-                    split.refused.entry(POLICY_VIOLATION).or_default().push(number);
+                    split.refused.entry(error::POLICY_VIOLATION).or_default().push(number);
                 } else if partition.older.is_none() {
                     split.groups.entry(present).or_default().push(number);
                 } else if rights

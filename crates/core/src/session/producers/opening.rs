@@ -9,7 +9,7 @@
 mod lookup;
 
 use crate::{
-    Now, limits,
+    Now, TopicPartition, limits,
     producers::{
         openings::opening_id,
         order_guard::{Producer, WATCH, precedes},
@@ -25,7 +25,7 @@ use crate::{
     support::error,
 };
 use bytes::Bytes;
-use lookup::{Candidate, Lookup, Place};
+use lookup::{Candidate, Lookup};
 use pointsman_wire::{error::DecodeError, value};
 use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 
@@ -55,7 +55,13 @@ impl Arrivals {
     }
 
     /// Notes a batch. Returns whether it follows an earlier one to the same log.
-    fn follows(&mut self, batch: Producer, (topic, index): Place, moves: u32, cx: &Context<'_>) -> bool {
+    fn follows(
+        &mut self,
+        batch: Producer,
+        (topic, index): TopicPartition,
+        moves: u32,
+        cx: &Context<'_>,
+    ) -> bool {
         let (key, log) = ((batch.id, index, topic), (cx.active.producer_ids.term(), moves));
         if let Some(last) = self.last.get_mut(&key) {
             let (before, log_before) = std::mem::replace(last, (batch, log));
@@ -163,7 +169,7 @@ impl Session {
         (id, first): (ExchangeId, usize),
         cx: &Context<'_>,
         now: Now,
-    ) -> Option<BTreeMap<Place, Candidate>> {
+    ) -> Option<BTreeMap<TopicPartition, Candidate>> {
         let (scan, ids) = (&self.pipeline.get(id)?.scan, &cx.active.producer_ids);
         let mut found = BTreeMap::new();
         for (number, partition) in scan.partitions.iter().enumerate().skip(first) {

@@ -6,7 +6,7 @@
 //! This must never reorder or fail records. Only batches whose order the order guard keeps are refused.
 
 use crate::{
-    Now, limits,
+    Now, TopicPartition, limits,
     rules::{
         Context,
         request::{Leader, PartitionRef, Scan},
@@ -19,7 +19,7 @@ use crate::{
     },
     support::error,
 };
-use std::{collections::BTreeSet, num::NonZero, sync::Arc};
+use std::{collections::BTreeSet, num::NonZero};
 
 /// The redirects of a connection in one term.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(super) struct Redirects {
     /// Nothing is redirected before this time.
     from: Now,
     /// Partitions that were redirected. A client that ignores the hint is served where it is.
-    done: BTreeSet<(Arc<str>, i32)>,
+    done: BTreeSet<TopicPartition>,
 }
 
 impl Session {

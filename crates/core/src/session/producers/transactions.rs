@@ -397,7 +397,7 @@ impl Session {
     fn refuse_transactions(&self, out: &mut Output) -> Stop {
         out.signals.push(Signal::TransactionsRefused { virtual_cluster: self.virtual_cluster.name.clone() });
         let answer = Struct::new()
-            .with("ErrorCode", transactions::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+            .with("ErrorCode", error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
             .with("ProducerId", -1)
             .with("ProducerEpoch", -1);
         Stop::Answer(answer)

@@ -11,7 +11,7 @@
 //! ```
 
 use crate::{
-    Now, limits,
+    Now, TopicPartition, limits,
     rules::{
         Context, Partitions, Route,
         request::{PartitionRef, Scan, TopicRef},
@@ -30,10 +30,7 @@ use pointsman_wire::{
     error::DecodeError,
     value::{Pieces, Struct, Value},
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// The epoch of the request that ends a session.
@@ -54,15 +51,12 @@ pub(crate) struct ShareSession {
     /// The epoch of the client's next request.
     epoch: i32,
     /// What the client reads, and the broker that has it in its own session.
-    partitions: BTreeMap<Place, Option<Seat>>,
+    partitions: BTreeMap<TopicPartition, Option<Seat>>,
     /// Brokers with a session.
     brokers: BTreeMap<Peer, Known>,
     /// Answers without records, in a row.
     quiet: u32,
 }
-
-/// Topic and partition index.
-type Place = (Arc<str>, i32);
 
 /// Where a partition is, with the topic's id on the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,21 +95,25 @@ impl ShareSession {
     }
 
     /// Acknowledgements go to the broker that gave the records, if it still leads the partition.
-    fn acknowledges_to(&self, place: &Place, seat: Option<Seat>) -> Option<Seat> {
+    fn acknowledges_to(&self, place: &TopicPartition, seat: Option<Seat>) -> Option<Seat> {
         let before = self.partitions.get(place).copied().flatten();
         seat.filter(|now| {
             self.brokers.contains_key(&now.leader) && before.is_none_or(|before| before == *now)
         })
     }
 
-    fn forget(&mut self, place: &Place, errands: &mut Errands) {
+    fn forget(&mut self, place: &TopicPartition, errands: &mut Errands) {
         if let Some(Some(seat)) = self.partitions.remove(place) {
             errands.entry(seat.leader).or_default().forgotten.insert((seat.topic, place.1));
         }
     }
 
     /// Names each partition to its leader, and returns those that have none here.
-    fn seat(&mut self, seat_of: impl Fn(&Place) -> Option<Seat>, errands: &mut Errands) -> Vec<Place> {
+    fn seat(
+        &mut self,
+        seat_of: impl Fn(&TopicPartition) -> Option<Seat>,
+        errands: &mut Errands,
+    ) -> Vec<TopicPartition> {
         let mut strays = Vec::new();
         for (place, seat) in &mut self.partitions {
             let now = seat_of(place);
@@ -189,7 +187,7 @@ fn partitions(request: &Struct) -> impl Iterator<Item = (&Struct, bool)> {
     partitions.map(|partition| (partition, !partition.array("AcknowledgementBatches").is_empty()))
 }
 
-fn place(scan: &Scan, partition: &PartitionRef) -> Option<Place> {
+fn place(scan: &Scan, partition: &PartitionRef) -> Option<TopicPartition> {
     Some((scan.topics.get(partition.topic)?.name.clone()?, partition.index))
 }
 
@@ -307,7 +305,7 @@ impl Session {
         cx: &Context<'_>,
     ) -> (Errands, Vec<usize>) {
         let anywhere = self.client.slot.is_none() || self.is_apart();
-        let seat_of = |place: &Place| {
+        let seat_of = |place: &TopicPartition| {
             let leader = cx.leader(&place.0, place.1)?;
             let topic = cx.topology.topics.get(&place.0)?.id;
             (anywhere || self.is_own(leader, cx)).then_some(Seat { leader, topic })
@@ -344,7 +342,7 @@ impl Session {
             }
             // What is refused now is read from the next request on: one answer has one entry for each partition.
             let is_refused =
-                |place: &Place| numbers.get(place).is_some_and(|number| refused.contains(number));
+                |place: &TopicPartition| numbers.get(place).is_some_and(|number| refused.contains(number));
             let strays = share.seat(|place| seat_of(place).filter(|_| !is_refused(place)), &mut errands);
             for place in strays {
                 refused.insert(numbers.get(&place).copied().unwrap_or_else(|| mention(scan, &place, cx)));
@@ -395,7 +393,7 @@ impl Session {
 }
 
 /// What the client reads no longer, with the topic's id as it knows it.
-fn forgotten(scan: &Scan, request: &Struct) -> BTreeSet<(Uuid, Place)> {
+fn forgotten(scan: &Scan, request: &Struct) -> BTreeSet<(Uuid, TopicPartition)> {
     let topics = scan.forgotten.iter().zip(request.structs("ForgottenTopicsData"));
     let each = topics.flat_map(|(topic, reported)| {
         let indices = reported.array("Partitions").iter().filter_map(|i| i32::try_from(i.as_int()?).ok());
@@ -405,7 +403,7 @@ fn forgotten(scan: &Scan, request: &Struct) -> BTreeSet<(Uuid, Place)> {
 }
 
 /// Adds a partition to those that the answer is about; returns its index.
-fn mention(scan: &mut Scan, (name, index): &Place, cx: &Context<'_>) -> usize {
+fn mention(scan: &mut Scan, (name, index): &TopicPartition, cx: &Context<'_>) -> usize {
     let real = cx.topology.topics.get(name).map_or(Uuid::nil(), |topic| topic.id);
     let virtual_id = cx.virtual_cluster.topic_ids.to_virtual(&cx.active.cluster.name, name, real);
     scan.topics.push(TopicRef { name: Some(name.clone()), virtual_id });

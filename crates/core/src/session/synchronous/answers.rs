@@ -1,15 +1,16 @@
 //! What a standby has to have for an answer. It is read from the frame that the client is about to get, so no way of making one is missed.
 
-use super::{CREATE_PARTITIONS, Entry, Held, notes, resent::DUPLICATE_SEQUENCE_NUMBER};
+use super::{CREATE_PARTITIONS, Entry, Held, notes};
 use crate::{
-    Now,
+    Now, TopicPartition,
     limits::{SYNC_DECISION, SYNC_FETCH, SYNC_UNSTABLE_FETCH},
     log::{
         OPEN, Position, Rule, Span,
-        synchronous::{Job, Need, Partition, Synchronous},
+        synchronous::{Job, Need, Synchronous},
     },
     rules::Context,
     session::{ExchangeId, Session, pipeline::exchange::State},
+    support::error::DUPLICATE_SEQUENCE_NUMBER,
 };
 use pointsman_wire::{
     ApiKey, BatchHeader, Batches,
@@ -230,12 +231,15 @@ impl Session {
 
 impl Reading<'_> {
     /// The covered partitions without an error.
-    fn partitions(&self, layout: Layout) -> impl Iterator<Item = (Partition, &Struct)> {
+    fn partitions(&self, layout: Layout) -> impl Iterator<Item = (TopicPartition, &Struct)> {
         self.in_scope(layout).filter(|((topic, _), _)| !self.synchronous.is_excepted(topic))
     }
 
     /// The same with those of excepted topics.
-    fn in_scope(&self, [topics, partitions, index]: Layout) -> impl Iterator<Item = (Partition, &Struct)> {
+    fn in_scope(
+        &self,
+        [topics, partitions, index]: Layout,
+    ) -> impl Iterator<Item = (TopicPartition, &Struct)> {
         let named = self.answer.structs(topics).filter_map(|topic| Some((name(topic, self.cx)?, topic)));
         named.filter(|(name, _)| self.synchronous.has_in_scope(name)).flat_map(move |(name, topic)| {
             let sound = topic.structs(partitions).filter(|entry| entry.i16("ErrorCode") == 0);
@@ -245,7 +249,7 @@ impl Reading<'_> {
 
     /// A standby in sync has all that precedes the open span.
     fn needs(&self, layout: Layout, number: impl Fn(&Struct, Option<&Span>) -> i64) -> Vec<Need> {
-        let need = |(partition, entry): (Partition, &Struct)| {
+        let need = |(partition, entry): (TopicPartition, &Struct)| {
             let open = open_span(&partition, self.cx);
             let (number, is_write) = (number(entry, open), layout == PRODUCED);
             // A write gets such a number from a leader that has cut the log, and so has to wait for the check.
@@ -280,7 +284,7 @@ impl Reading<'_> {
         };
     }
 
-    fn created(&self, asked: &[Partition]) -> Vec<Need> {
+    fn created(&self, asked: &[TopicPartition]) -> Vec<Need> {
         let results = self.answer.structs("Topics").chain(self.answer.structs("Results"));
         let done = std::collections::BTreeSet::from_iter(
             results.filter(|of| of.i16("ErrorCode") == 0).map(|of| of.str("Name")),
@@ -307,7 +311,7 @@ fn topics_with_data(key: ApiKey, answer: &Struct) -> impl Iterator<Item = &Struc
 }
 
 /// Answers resent batches as a broker does.
-fn acknowledge(answer: &mut Struct, duplicates: &[(Partition, i64)], cx: &Context<'_>) {
+fn acknowledge(answer: &mut Struct, duplicates: &[(TopicPartition, i64)], cx: &Context<'_>) {
     for topic in answer.structs_mut(PRODUCED[0]) {
         let Some(name) = name(topic, cx) else { continue };
         for entry in
@@ -329,7 +333,7 @@ pub(super) fn name(topic: &Struct, cx: &Context<'_>) -> Option<Arc<str>> {
     }
 }
 
-fn open_span<'a>((topic, index): &Partition, cx: &Context<'a>) -> Option<&'a Span> {
+fn open_span<'a>((topic, index): &TopicPartition, cx: &Context<'a>) -> Option<&'a Span> {
     Some(cx.chain.one_log.as_ref()?.logs.get(topic, *index)?.open())
 }
 

@@ -17,16 +17,17 @@ use super::{
     refuse::{self, Cause},
 };
 use crate::{
-    Now,
+    Now, TopicPartition,
     limits::SYNC_DECISION,
     log::{
         Rule,
         journal::Note,
-        synchronous::{Errand, Job, Marks, Need, Partition, PartitionId, Synchronous},
+        synchronous::{Errand, Job, Marks, Need, PartitionId, Synchronous},
     },
     observe::metrics::CloseReason,
     rules::{Fail, Side},
     snapshot::VirtualCluster,
+    support::error::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
 };
 use answers::{Checked, Unchecked};
 use pointsman_wire::ApiKey;
@@ -34,7 +35,6 @@ use std::{collections::BTreeMap, mem::take, sync::Arc, task::Waker};
 
 pub(super) use requests::{APIS, CREATE_PARTITIONS};
 
-const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
 const REORDERING: &str =
     "batches without idempotence have failed at a failover; their client resends them in order";
 
@@ -62,9 +62,9 @@ struct Entry {
     /// It waits for its replay.
     is_parked: bool,
     /// Resent batches that the log has, with their numbers.
-    duplicates: Vec<(Partition, i64)>,
+    duplicates: Vec<(TopicPartition, i64)>,
     /// The last partition of each topic that it creates or enlarges.
-    created: Vec<Partition>,
+    created: Vec<TopicPartition>,
     /// The id on the active cluster of a producer that commits.
     committer: Option<i64>,
     /// For the journal, if the request succeeds.
@@ -228,7 +228,7 @@ impl Session {
         Outcome::Copied
     }
 
-    fn identified(&self, partition: Partition) -> PartitionId {
+    fn identified(&self, partition: TopicPartition) -> PartitionId {
         let logs = self.virtual_cluster.home().one_log.as_ref();
         let id = self
             .topology(Side::Produce)
@@ -240,7 +240,7 @@ impl Session {
     }
 
     /// Requests are routed by this topology, so it knows the election of any other broker that has answered.
-    fn leader_epoch(&self, (topic, index): &Partition) -> i32 {
+    fn leader_epoch(&self, (topic, index): &TopicPartition) -> i32 {
         let epoch = || {
             Some(
                 self.topology(Side::Produce)
@@ -359,7 +359,7 @@ impl Session {
     }
 
     /// Whether the active cluster has taken over the record before this number.
-    fn has_kept(&self, (topic, index): &Partition, end: i64) -> bool {
+    fn has_kept(&self, (topic, index): &TopicPartition, end: i64) -> bool {
         let log = self.virtual_cluster.home().one_log.as_ref().and_then(|of| of.logs.get(topic, *index));
         log.and_then(|log| log.spans().split_last()).is_some_and(|(open, closed)| {
             closed

@@ -1,10 +1,8 @@
 //! What requests of transactions tell the [journal](crate::log::journal).
 
 use crate::{
-    log::{
-        journal::{Event, Note, Phase},
-        synchronous::Partition,
-    },
+    TopicPartition,
+    log::journal::{Event, Note, Phase},
     producers::holders::Identity,
     rules::{
         Context,
@@ -99,19 +97,19 @@ fn note(name: Option<&str>, client: Identity, event: Event, cx: &Context<'_>) ->
     }
 }
 
-fn partition(scan: &Scan, entry: &PartitionRef) -> Option<Partition> {
+fn partition(scan: &Scan, entry: &PartitionRef) -> Option<TopicPartition> {
     Some((scan.topics.get(entry.topic)?.name.clone()?, entry.index))
 }
 
-fn offsets(request: &Struct) -> Vec<(Partition, i64, String)> {
-    let offset = |(partition, entry): (Partition, &Struct)| {
+fn offsets(request: &Struct) -> Vec<(TopicPartition, i64, String)> {
+    let offset = |(partition, entry): (TopicPartition, &Struct)| {
         (partition, entry.int("CommittedOffset"), entry.str("CommittedMetadata").to_owned())
     };
     entries(request).map(offset).collect()
 }
 
 /// Of a TxnOffsetCommit or its answer.
-fn entries(message: &Struct) -> impl Iterator<Item = (Partition, &Struct)> {
+fn entries(message: &Struct) -> impl Iterator<Item = (TopicPartition, &Struct)> {
     message.structs("Topics").flat_map(|topic| {
         topic
             .structs("Partitions")

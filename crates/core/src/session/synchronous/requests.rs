@@ -2,7 +2,8 @@
 
 use super::{Entry, REORDERING};
 use crate::{
-    log::synchronous::{Partition, Synchronous},
+    TopicPartition,
+    log::synchronous::Synchronous,
     observe::metrics::CloseReason,
     rules::{
         Context,
@@ -12,6 +13,7 @@ use crate::{
         Close, Session,
         stages::{Form, Request, Stop, Verdict, Whole},
     },
+    support::error::NOT_ENOUGH_REPLICAS,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 use std::num::NonZero;
@@ -28,7 +30,6 @@ pub(crate) const APIS: &[ApiKey] = &[
     CREATE_PARTITIONS,
 ];
 
-const NOT_ENOUGH_REPLICAS: i16 = 19;
 /// Where `IsolationLevel` stands in a ListOffsets, from version 2 on.
 const ISOLATION_AT: usize = 4;
 
@@ -151,7 +152,7 @@ fn committer(scan: &Scan, cx: &Context<'_>) -> Option<i64> {
 }
 
 /// The first partition stands for a new topic, because a standby gets all of them at once.
-fn created(request: &Struct) -> Vec<Partition> {
+fn created(request: &Struct) -> Vec<TopicPartition> {
     let topics =
         request.structs("Topics").filter(|_| !request.bool("validateOnly") && !request.bool("ValidateOnly"));
     topics.map(|topic| (topic.str("Name").into(), topic.i32("Count").max(1) - 1)).collect()

@@ -1,23 +1,19 @@
 //! The stage that recognises a resent batch whose first attempt was copied before a switch, with either kind of replication.
 
 use crate::{
-    log::{
-        ClusterId, Rule,
-        synchronous::{Partition, RecentBatches},
-    },
+    TopicPartition,
+    log::{ClusterId, Rule, synchronous::RecentBatches},
     producers::{openings::opening_id, order_guard::Producer},
     rules::Context,
     session::{
         Session,
         stages::{Form, Request, Verdict},
     },
+    support::error::DUPLICATE_SEQUENCE_NUMBER,
 };
 use pointsman_wire::BatchHeader;
 use smallvec::SmallVec;
 use std::num::NonZero;
-
-/// Its answer replaces that by a success.
-pub(super) const DUPLICATE_SEQUENCE_NUMBER: i16 = 46;
 
 impl Session {
     /// Marks such batches as refused. Only a failover cuts off asynchronous acknowledgements.
@@ -68,6 +64,7 @@ impl Session {
                 Some((partition, number))
             });
             if let Some((duplicate, exchange)) = duplicate.zip(self.pipeline.get_mut(id)) {
+                // The answer replaces this by a success.
                 exchange.scan.partitions[at].refused = NonZero::new(DUPLICATE_SEQUENCE_NUMBER);
                 self.awaiting.entries.entry(id).or_default().duplicates.push(duplicate);
             }
@@ -77,7 +74,7 @@ impl Session {
 
 /// The number at which the active cluster serves a misplaced copy of so many records. `offset`: where a cluster has got it.
 fn misplaced_number(
-    (topic, index): &Partition,
+    (topic, index): &TopicPartition,
     count: i32,
     offset: impl Fn(ClusterId) -> Option<i64>,
     cx: &Context<'_>,
@@ -93,7 +90,7 @@ fn misplaced_number(
 fn noted_number(
     (term, recent): (u32, &RecentBatches),
     key: u32,
-    partition: &Partition,
+    partition: &TopicPartition,
     (batch, count): (Producer, i32),
     cx: &Context<'_>,
 ) -> Option<i64> {

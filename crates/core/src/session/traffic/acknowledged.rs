@@ -9,14 +9,12 @@ use crate::{
     Now,
     config::traffic::Flow,
     limits,
-    rules::{
-        admission::{Amendment, error::POLICY_VIOLATION},
-        request::Scan,
-    },
+    rules::{admission::Amendment, request::Scan},
     session::{
         ExchangeId,
         pipeline::exchange::{Exchange, State},
     },
+    support::error::POLICY_VIOLATION,
     traffic::usage::Measure,
 };
 use std::collections::BTreeMap;

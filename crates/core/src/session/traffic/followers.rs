@@ -3,7 +3,7 @@
 //! The client believes that it reads from the leader. So it sees no preferred replica, and no error of a follower: it would reset its
 //! position at OFFSET_OUT_OF_RANGE of a replica that only lags.
 
-use crate::{Now, cluster::Peer, limits, rules::Context, support::error};
+use crate::{Now, TopicPartition, cluster::Peer, limits, rules::Context, support::error};
 use foldhash::HashMap;
 use pointsman_wire::{
     cursor::{Event, Kind},
@@ -18,7 +18,7 @@ pub(crate) struct Followers(Arc<Mutex<Table>>);
 
 #[derive(Debug, Default)]
 pub(super) struct Table {
-    by_partition: HashMap<(Arc<str>, i32), Peer>,
+    by_partition: HashMap<TopicPartition, Peer>,
     peers: Vec<Peer>,
     /// Partitions have moved, so fetch sessions are stale.
     pub(super) has_changed: bool,

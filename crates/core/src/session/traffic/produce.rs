@@ -16,10 +16,7 @@ use crate::{
     limits,
     observe::metrics::CloseReason,
     producers::order_guard::Producer,
-    rules::{
-        admission::error::{POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
-        request::{PartitionRef, Scan},
-    },
+    rules::request::{PartitionRef, Scan},
     session::{
         ExchangeId, Output, Session,
         output::close,
@@ -27,13 +24,11 @@ use crate::{
         stages::{Form, Hold, Request},
         stream::produce::Incoming,
     },
-    support::error::NOT_LEADER_OR_FOLLOWER,
+    support::error::{NOT_ENOUGH_REPLICAS, NOT_LEADER_OR_FOLLOWER, POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
 };
 use bytes::Buf;
 use std::{num::NonZero, ops::Range, sync::Arc, time::Duration};
 
-/// Every library retries after it, and knows that nothing was written.
-const NOT_ENOUGH_REPLICAS: i16 = 19;
 /// Libraries resend a batch within a second, older franz-go within five. After this time it has probably taken another connection.
 const RESEND: Duration = Duration::from_secs(8);
 /// Most batches of a run. The cache of partitions can exceed its limit by so many.

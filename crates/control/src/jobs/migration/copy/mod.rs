@@ -22,15 +22,11 @@ use super::{
     requests::{Requests, Settings},
     standbys,
 };
-use crate::{
-    clock::Clock,
-    handle::MigrationStep,
-    kafka::{Log, admin::groups::Commits},
-    replication::driver,
-};
+use crate::{clock::Clock, handle::MigrationStep, kafka::admin::groups::Commits, replication::driver};
 use checkpoint::{Checkpoint, GROUP};
 use partition::{Partition, Topic};
 use pointsman_core::{
+    TopicPartition,
     groups::GroupPosition,
     limits,
     log::{
@@ -286,7 +282,7 @@ impl Copier {
         Ok(())
     }
 
-    async fn pack(&mut self, mut fetched: BTreeMap<Log, Fetched>) -> Result<(), Stop> {
+    async fn pack(&mut self, mut fetched: BTreeMap<TopicPartition, Fetched>) -> Result<(), Stop> {
         let mut fetches = Vec::new();
         for partition in &mut self.partitions {
             let lacking = || Stop::Failed("the source returns no records".into());
@@ -328,7 +324,7 @@ impl Copier {
     }
 
     /// Fails if another leader may have continued the copy. An instance that was stalled does not know of that one at once.
-    async fn check_alone(&mut self, run: &Run, ends: &[(Log, i64)]) -> Result<(), Stop> {
+    async fn check_alone(&mut self, run: &Run, ends: &[(TopicPartition, i64)]) -> Result<(), Stop> {
         run.step(MigrationStep::CheckCopy).await?;
         let found = self.target.fetch(ends.to_vec(), 1).await?;
         ends.iter().find(|(log, end)| found[log].end > *end).map_or(Ok(()), |(log, _)| Err(overtaken(log)))
@@ -345,7 +341,7 @@ impl Copier {
     }
 }
 
-fn overtaken((topic, index): &Log) -> Stop {
+fn overtaken((topic, index): &TopicPartition) -> Stop {
     Stop::Failed(format!("partition {index} has got other records on the target")).of(topic)
 }
 

@@ -3,12 +3,15 @@
 use super::{checkpoint::Checkpoint, source::Original};
 use crate::{
     jobs::migration::job::{Stop, refuse},
-    kafka::{Log, admin::groups::Commit},
+    kafka::admin::groups::Commit,
     replication::driver::{self, Unpacked, Window},
 };
-use pointsman_core::log::{
-    OPEN, Span,
-    copy::{BadBatch, Cursor, Fetched, Packed, Packing, Run},
+use pointsman_core::{
+    TopicPartition,
+    log::{
+        OPEN, Span,
+        copy::{BadBatch, Cursor, Fetched, Packed, Packing, Run},
+    },
 };
 use std::{ops::Range, sync::Arc};
 
@@ -25,7 +28,7 @@ pub(super) struct Topic {
 
 #[derive(Debug)]
 pub(super) struct Partition {
-    pub(super) log: Log,
+    pub(super) log: TopicPartition,
     pub(super) topic: Arc<Topic>,
     pub(super) original: Original,
     /// Ahead of the committed one during a round.
@@ -45,7 +48,7 @@ pub(super) struct Partition {
 impl Partition {
     /// The next attempt after a checkpoint. `target`: the offsets that the target has.
     pub(super) fn after(
-        log: Log,
+        log: TopicPartition,
         topic: Arc<Topic>,
         mut at: Checkpoint,
         original: Original,
@@ -156,7 +159,7 @@ impl Partition {
     }
 
     /// The checkpoint, if it has changed since the last call.
-    pub(super) fn commit(&mut self) -> Option<(Log, Commit)> {
+    pub(super) fn commit(&mut self) -> Option<(TopicPartition, Commit)> {
         let before = self.committed.replace(self.at.clone());
         (before != self.committed).then(|| (self.log.clone(), self.at.commit()))
     }

@@ -1,11 +1,9 @@
 //! The chain that a copy reads. With one log, the spans of a topic may lie on any of its clusters.
 
 use super::transfer::Transfer;
-use crate::{
-    jobs::migration::{Run, chain_checks, job::Stop, requests::Requests},
-    kafka::Log,
-};
+use crate::jobs::migration::{Run, chain_checks, job::Stop, requests::Requests};
 use pointsman_core::{
+    TopicPartition,
     log::{self, ClusterId, Span, copy::Fetched, migration::Extent},
     snapshot::{Chain, ChainIndex, VirtualCluster},
 };
@@ -55,7 +53,7 @@ impl Source {
         format!("{}/{since}", extent.id.simple())
     }
 
-    pub(super) fn original(&self, (topic, index): &Log, extents: &Extents) -> Original {
+    pub(super) fn original(&self, (topic, index): &TopicPartition, extents: &Extents) -> Original {
         let log = self.chain.logs().and_then(|all| all.logs.get(topic, *index)).cloned();
         let offsets = |of: &Extent| of.partitions.get(usize::try_from(*index).ok()?).cloned();
         Original {
@@ -72,9 +70,9 @@ impl Source {
     /// Reads the beginnings of these spans.
     pub(super) async fn fetch(
         &mut self,
-        wanted: &[(Log, Span)],
+        wanted: &[(TopicPartition, Span)],
         max_bytes: u64,
-    ) -> Result<BTreeMap<Log, Fetched>, Stop> {
+    ) -> Result<BTreeMap<TopicPartition, Fetched>, Stop> {
         let mut all = BTreeMap::new();
         for (id, transfer) in &mut self.transfers {
             let own = wanted.iter().filter(|(_, span)| span.cluster == *id);

@@ -2,19 +2,24 @@
 
 use crate::{
     jobs::migration::job::Stop,
-    kafka::{Admin, Brokers, CallError, Connection, Log, Side, admin::records::Results},
+    kafka::{Admin, Brokers, CallError, Connection, Side, admin::records::Results},
     replication::driver::{self, Window, Written},
 };
 use pointsman_core::{
+    TopicPartition,
     cluster::{Cluster, NodeId},
     limits::{COPY_PARTITION_BYTES, MIGRATION_FETCH},
     log::copy::Fetched,
+    support::error::{
+        CLUSTER_AUTHORIZATION_FAILED, INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE,
+        RECORD_LIST_TOO_LARGE, TOPIC_AUTHORIZATION_FAILED,
+    },
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The answer for each requested partition.
-type Answers<T> = Result<BTreeMap<Log, T>, Stop>;
+type Answers<T> = Result<BTreeMap<TopicPartition, T>, Stop>;
 
 /// The copy's requests to one cluster.
 pub(super) struct Transfer {
@@ -34,7 +39,11 @@ impl Transfer {
     }
 
     /// Reads committed records from these offsets on, without waiting for any. `max_bytes`: of each broker.
-    pub(super) async fn fetch(&mut self, offsets: Vec<(Log, i64)>, max_bytes: u64) -> Answers<Fetched> {
+    pub(super) async fn fetch(
+        &mut self,
+        offsets: Vec<(TopicPartition, i64)>,
+        max_bytes: u64,
+    ) -> Answers<Fetched> {
         let limits = [COPY_PARTITION_BYTES as u64, MIGRATION_FETCH];
         let max_bytes = limits.map(|limit| i32::try_from(limit.min(max_bytes)).unwrap_or(i32::MAX));
         let fetch = move |mut broker, offsets: Vec<_>| async move {
@@ -44,8 +53,8 @@ impl Transfer {
     }
 
     /// Returns for each partition whether all batches have got their offsets. The partitions of a topic must be adjacent.
-    pub(super) async fn produce(&mut self, windows: Vec<(Log, Window)>) -> Answers<bool> {
-        let produce = |mut broker: Connection, windows: Vec<(Log, Window)>| async move {
+    pub(super) async fn produce(&mut self, windows: Vec<(TopicPartition, Window)>) -> Answers<bool> {
+        let produce = |mut broker: Connection, windows: Vec<(TopicPartition, Window)>| async move {
             let windows = windows.into_iter().map(|(_, window)| window).collect();
             Ok((outcomes(driver::produce(&mut broker, windows).await?), broker))
         };
@@ -55,8 +64,8 @@ impl Transfer {
     /// Gives each leader its parts with `ask`. Fails unless all are answered without an error.
     async fn split<P: Send + 'static, T: Send + 'static, F>(
         &mut self,
-        parts: Vec<(Log, P)>,
-        ask: impl FnOnce(Connection, Vec<(Log, P)>) -> F + Copy + Send + 'static,
+        parts: Vec<(TopicPartition, P)>,
+        ask: impl FnOnce(Connection, Vec<(TopicPartition, P)>) -> F + Copy + Send + 'static,
     ) -> Answers<T>
     where
         F: Future<Output = Result<(Results<T>, Connection), CallError>> + Send,
@@ -83,27 +92,29 @@ impl Transfer {
             }
         }
         self.has_ended_run = results.values().any(|result| result.as_ref().is_err_and(driver::ends_run));
-        let answer = |log: Log| {
+        let answer = |log: TopicPartition| {
             let result = results.remove(&log).ok_or_else(|| failed("an answer lacks a partition"))?;
             result.map_err(|error| self.stop(&log, &error)).map(|answer| (log, answer))
         };
         logs.into_iter().map(answer).collect()
     }
 
-    fn leader(&self, log @ (topic, index): &Log) -> Result<NodeId, Stop> {
+    fn leader(&self, log @ (topic, index): &TopicPartition) -> Result<NodeId, Stop> {
         let leader = self.brokers.side.leader(log);
         leader.map_err(|_| failed(self.cluster(), &format!("partition {index} has no leader")).of(topic))
     }
 
-    fn stop(&self, (topic, index): &Log, error: &CallError) -> Stop {
+    fn stop(&self, (topic, index): &TopicPartition, error: &CallError) -> Stop {
         let CallError::Code { code, .. } = error else { return failed(self.cluster(), &error.to_string()) };
         let name = self.cluster();
         let why = format!("cluster {name} answered the copy of partition {index} with error code {code}");
-        let remedy = match code {
-            10 | 18 => "raise max.message.bytes and segment.bytes there",
-            29 | 31 => "allow Pointsman's user to read and write the topic there",
-            32 => "let the topic accept the records' timestamps there",
-            87 => "a record is invalid there, for example because it has no key",
+        let remedy = match *code {
+            MESSAGE_TOO_LARGE | RECORD_LIST_TOO_LARGE => "raise max.message.bytes and segment.bytes there",
+            TOPIC_AUTHORIZATION_FAILED | CLUSTER_AUTHORIZATION_FAILED => {
+                "allow Pointsman's user to read and write the topic there"
+            }
+            INVALID_TIMESTAMP => "let the topic accept the records' timestamps there",
+            INVALID_RECORD => "a record is invalid there, for example because it has no key",
             _ => return Stop::Failed(why).of(topic),
         };
         Stop::Refused(format!("{why}: {remedy}")).of(topic)

@@ -5,7 +5,7 @@ use super::{
     in_parallel,
 };
 use crate::{
-    kafka::{Brokers, Log},
+    kafka::Brokers,
     replication::{
         link::{Change, Fault, Link},
         replay::{Transactions, send},
@@ -13,6 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_core::{
+    TopicPartition,
     limits::{COPY_FETCH_BYTES, REPLAY_WINDOW},
     log::{
         OPEN, Replay, Stage,
@@ -25,7 +26,7 @@ use std::{collections::BTreeMap, mem::take, sync::Arc};
 /// The size of merged batches: the default `batch.size` of producers, which any topic takes.
 const BATCH_BYTES: usize = 16 << 10;
 
-pub(super) type Rests = BTreeMap<Log, Rest>;
+pub(super) type Rests = BTreeMap<TopicPartition, Rest>;
 
 /// What the copy of a partition lacks.
 pub(super) struct Rest {
@@ -36,7 +37,7 @@ pub(super) struct Rest {
 }
 
 /// Whether the standby still has the topic that a tail was begun for, and the log has not changed.
-pub(super) fn is_current(link: &Link, log: &Log, tail: &Tail) -> bool {
+pub(super) fn is_current(link: &Link, log: &TopicPartition, tail: &Tail) -> bool {
     let (view, topology) = (link.view(), link.target.cluster.topology.load());
     tail.is_of(link.log(log).open())
         && !link.is_unprotected(&log.0)
@@ -138,7 +139,7 @@ impl Rest {
     fn pack(
         &mut self,
         link: &Link,
-        source: (u32, &Log),
+        source: (u32, &TopicPartition),
         records: Bytes,
         transactions: &Transactions,
     ) -> Result<usize, Fault> {
@@ -170,7 +171,7 @@ async fn flush(link: &Arc<Link>, rests: &mut Rests, transactions: &Arc<Transacti
 
 async fn send_all(
     link: Arc<Link>,
-    due: Vec<(Log, Vec<ReplayedBatch>)>,
+    due: Vec<(TopicPartition, Vec<ReplayedBatch>)>,
     transactions: Arc<Transactions>,
 ) -> Result<(), Fault> {
     let mut target = Brokers::new(&link.target);

@@ -6,10 +6,10 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    kafka::Log,
     replication::link::{Fault, Link},
 };
 use pointsman_core::{
+    TopicPartition,
     limits::{JOURNAL_BACKLOG, JOURNAL_WITHHELD_MS},
     log::{Places, Stage, journal::Manifest},
 };
@@ -74,7 +74,7 @@ impl Writer {
     /// Takes the partitions without a tail, and returns whether all wait for one that is rejoining.
     ///
     /// The commits of a long outage have no manifests any more. They are whole if their tails begin in one seal.
-    pub(super) fn note_rejoins(&mut self, logs: &[Log]) -> bool {
+    pub(super) fn note_rejoins(&mut self, logs: &[TopicPartition]) -> bool {
         let (link, known) = (&self.link, take(&mut self.rejoining));
         for log in logs {
             let awaits_lane =
@@ -87,16 +87,16 @@ impl Writer {
     }
 
     /// Whether no commit waits for a partition.
-    pub(super) fn is_exempt(&self, log: &Log) -> bool {
+    pub(super) fn is_exempt(&self, log: &TopicPartition) -> bool {
         if is_rejoining(&self.link, log) { self.is_overdue(log) } else { lacks_copy(&self.link, log) }
     }
 
-    fn is_overdue(&self, log: &Log) -> bool {
+    fn is_overdue(&self, log: &TopicPartition) -> bool {
         self.rejoining.get(log).is_some_and(|since| self.link.now() >= *since + LONGEST_WAIT)
     }
 
     /// The offset at which a tail begins: the end of the copy, because the lane waits for the tail. `None`: it cannot begin now.
-    pub(super) fn first_offset(&mut self, log: &Log, stable: i64) -> Option<i64> {
+    pub(super) fn first_offset(&mut self, log: &TopicPartition, stable: i64) -> Option<i64> {
         let spans = self.link.log(log);
         let offset = stable.min(copied(&self.link, log)? - (spans.open().first - spans.open().real));
         let is_kept = self.link.source.cluster.ends.start(&log.0, log.1).is_none_or(|start| start <= offset);
@@ -109,13 +109,13 @@ impl Writer {
 }
 
 /// The number at which a copy ends, at least.
-pub(super) fn copied(link: &Link, log: &Log) -> Option<i64> {
+pub(super) fn copied(link: &Link, log: &TopicPartition) -> Option<i64> {
     let place = link.whole_place(log)?;
     Some(place.number(link.end_of_copy(log, link.partitions().get(log))?))
 }
 
 /// Whether a partition has no copy that a tail could continue, and will not have one in a moment.
-fn lacks_copy(link: &Link, log: &Log) -> bool {
+fn lacks_copy(link: &Link, log: &TopicPartition) -> bool {
     match stage(link, log) {
         Some(Stage::Following) => false,
         Some(Stage::Absent) => !link.source.cluster.topology.load().topics.contains_key(&log.0),
@@ -123,12 +123,12 @@ fn lacks_copy(link: &Link, log: &Log) -> bool {
     }
 }
 
-fn is_rejoining(link: &Link, log: &Log) -> bool {
+fn is_rejoining(link: &Link, log: &TopicPartition) -> bool {
     matches!(stage(link, log), Some(Stage::Late(_) | Stage::Void(_) | Stage::Foreign(_)))
 }
 
 /// `None`: its copy is not wanted, or has stopped. A replay does not interrupt it.
-fn stage(link: &Link, log: &Log) -> Option<Stage> {
+fn stage(link: &Link, log: &TopicPartition) -> Option<Stage> {
     let is_wanted = link.view().has_settings_copied(&log.0);
     let stored = link.log(log).places(link.target.id).map_or(Stage::Absent, Places::stage);
     match link.partitions().get(log) {

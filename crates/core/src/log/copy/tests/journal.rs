@@ -1,17 +1,19 @@
 //! The rules of the journal, on partitions in memory.
 
 use super::*;
-use crate::log::{
-    ClusterId, Span,
-    journal::{Draft, Entry, Event, Journal, Manifest, Note, Parts, Phase},
-    synchronous,
+use crate::{
+    TopicPartition,
+    log::{
+        ClusterId, Span,
+        journal::{Draft, Entry, Event, Journal, Manifest, Note, Parts, Phase},
+    },
 };
 use std::collections::BTreeSet;
 
 const PRODUCER: (i64, i16) = (7, 0);
 const COMMITTED: Phase = Phase::Committed { raises_epoch: false };
 
-fn key(index: u8) -> synchronous::Partition {
+fn key(index: u8) -> TopicPartition {
     ("out".into(), index.into())
 }
 

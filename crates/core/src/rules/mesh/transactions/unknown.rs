@@ -8,7 +8,7 @@ use crate::{
     producers::{holders::Identity, producer_ids::ProducerIds},
     rules::{
         mesh::{Answers, Asked, Call, Next, Then},
-        transactions::{self, END_GIVES_ID, TRANSACTIONAL_ID_AUTHORIZATION_FAILED},
+        transactions::{self, END_GIVES_ID},
     },
     snapshot::ChainIndex,
     support::error,
@@ -17,8 +17,6 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-
-const TRANSACTIONAL_ID_NOT_FOUND: i16 = 105;
 
 /// `None`: the request is served like that of a known producer.
 pub(super) fn begin(asked: &Asked, producer: Identity, request: &Struct) -> Option<Next> {
@@ -114,7 +112,7 @@ fn forward_if_only_chain(asked: &Asked, end: Call) -> Next {
         let is_unused = |found: &Struct| {
             matches!(
                 found.i16("ErrorCode"),
-                TRANSACTIONAL_ID_NOT_FOUND | TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+                error::TRANSACTIONAL_ID_NOT_FOUND | error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
             )
         };
         let is_only = answers.iter().all(|answer| answer.as_ref().and_then(state).is_some_and(is_unused));

@@ -1,7 +1,7 @@
 //! What leaders are asked before a batch that may open a log: where the log ends, and which producers it knows.
 
 use crate::{
-    Now,
+    Now, TopicPartition,
     cluster::api_versions::ApiVersions,
     session::{ExchangeId, Peer, complete::body_at},
     support::error::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION},
@@ -15,10 +15,7 @@ use pointsman_wire::{
     tables::describe_producers_response as ids,
     value::{self, Struct, Value},
 };
-use std::{collections::BTreeMap, sync::Arc};
-
-/// Topic and partition.
-pub(super) type Place = (Arc<str>, i32);
+use std::collections::BTreeMap;
 
 /// The questions for one Produce request, or for one partition of a streamed one.
 #[derive(Debug)]
@@ -26,7 +23,7 @@ pub(super) struct Lookup {
     /// The request, and the number of the first partition that is checked.
     pub(super) request: (ExchangeId, usize),
     pub(super) until: Now,
-    pub(super) candidates: BTreeMap<Place, Candidate>,
+    pub(super) candidates: BTreeMap<TopicPartition, Candidate>,
 }
 
 /// A batch that may open its log.
@@ -91,7 +88,7 @@ impl Lookup {
         }
         for topic in value::decode(key.response(version)?, version, &body)?.structs("Topics") {
             for partition in topic.structs("Partitions") {
-                let place: Place = (topic.str("Name").into(), partition.i32("PartitionIndex"));
+                let place: TopicPartition = (topic.str("Name").into(), partition.i32("PartitionIndex"));
                 if let Some(Candidate { log, .. }) = self.candidates.get_mut(&place) {
                     let code = partition.i16("ErrorCode");
                     log.note_answer(code);
@@ -104,7 +101,7 @@ impl Lookup {
 
     /// Allocates nothing for a producer: a log knows all that wrote to it within a day.
     fn read_producers(&mut self, version: i16, body: &[u8]) -> Result<(), DecodeError> {
-        let mut place = Place::default();
+        let mut place = TopicPartition::default();
         walk(ApiKey::DESCRIBE_PRODUCERS.response(version)?, version, body, |event, mut bytes| {
             match (event.field.id, event.kind) {
                 (ids::TOPICS_NAME, Kind::Text { prefix, .. }) => {
