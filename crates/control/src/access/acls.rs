@@ -10,7 +10,7 @@ use crate::{
     },
     clock::Clock,
     state::changes::Changes,
-    tasks::Tasks,
+    tasks::{Tasks, spawn_blocking},
     text_file,
 };
 use pointsman_core::{
@@ -29,7 +29,6 @@ use std::{
 };
 use tokio::{
     sync::mpsc,
-    task::spawn_blocking,
     time::{MissedTickBehavior, interval},
 };
 

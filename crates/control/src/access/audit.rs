@@ -5,7 +5,7 @@
 pub(crate) mod clients;
 pub(crate) mod recent;
 
-use crate::clock::Clock;
+use crate::{clock::Clock, tasks::spawn_blocking};
 use pointsman_core::{access::auth::admins::Role, limits, observe::metrics::PROCESS, support::date};
 use serde::Serialize;
 use serde_json::Value;
@@ -19,7 +19,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, Mutex as StdMutex, PoisonError},
 };
-use tokio::{sync::Mutex, task::spawn_blocking, time::Instant};
+use tokio::{sync::Mutex, time::Instant};
 
 /// The change that a request has made. Routes attach it to their response.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]

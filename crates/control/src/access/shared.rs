@@ -7,7 +7,7 @@ mod merge;
 use crate::{
     clock::Clock,
     state::changes::{Changes, Section},
-    tasks::Tasks,
+    tasks::{Tasks, spawn_blocking},
     text_file,
 };
 use formats::Format;
@@ -75,12 +75,12 @@ impl SharedFile {
         file.read(&mut file.local());
         let (followed, stop) = (file.clone(), tasks.stop.clone());
         // Not `tasks.spawn`: an edit just before a restart has to be stored too.
-        tasks.tracker.spawn(async move {
+        tasks.spawn_to_end(async move {
             let mut is_last = false;
             while !is_last {
                 is_last = timeout(FLEET_CHANGES_POLL, stop.cancelled()).await.is_ok();
                 let file = followed.clone();
-                drop(tokio::task::spawn_blocking(move || file.look(is_last)).await);
+                drop(spawn_blocking(move || file.look(is_last)).await);
             }
         });
         file

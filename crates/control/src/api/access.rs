@@ -9,9 +9,12 @@
 //! wait, and the last valid password of each user is remembered.
 
 use super::{Api, ROUTES, answer::failure, guard};
-use crate::access::{
-    admin_users::{Credentials, Known, UsersFile},
-    audit::{Audit, Change, Entry},
+use crate::{
+    access::{
+        admin_users::{Credentials, Known, UsersFile},
+        audit::{Audit, Change, Entry},
+    },
+    tasks::spawn_blocking,
 };
 use axum::{
     extract::{Request, State},
@@ -32,7 +35,7 @@ use std::{
     path::PathBuf,
     sync::Arc,
 };
-use tokio::{sync::Mutex, task::spawn_blocking, time::Instant};
+use tokio::{sync::Mutex, time::Instant};
 
 /// Longest description of a caller.
 const MAX_AGENT: usize = 200;

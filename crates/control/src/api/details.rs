@@ -8,6 +8,7 @@ use crate::{
         query::{Accepted, Query},
     },
     kafka::OwnClient,
+    tasks::spawn_blocking,
 };
 use axum::{
     Json, Router,
@@ -18,7 +19,7 @@ use axum::{
 };
 use pointsman_core::{config::refusals, limits::DESCRIBE_WAIT, snapshot::VirtualCluster};
 use std::sync::Arc;
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::time::timeout;
 
 const PAGED: Accepted = Accepted { parameters: &[], orders: &[] };
 

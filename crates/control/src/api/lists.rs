@@ -1,10 +1,13 @@
 //! The lists of topics, groups, clients, time lines, users, ACLs and audit entries, and `GET /v1/session`.
 
 use super::{Api, access::Caller, answer::failure};
-use crate::console::{
-    acls, audit, clients, groups,
-    query::{Accepted, Query, SEARCHED, Source},
-    timelines, topics, users,
+use crate::{
+    console::{
+        acls, audit, clients, groups,
+        query::{Accepted, Query, SEARCHED, Source},
+        timelines, topics, users,
+    },
+    tasks::spawn_blocking,
 };
 use axum::{
     Extension, Json, Router,
@@ -17,7 +20,7 @@ use pointsman_core::access::auth::admins::Role;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
-use tokio::{sync::Semaphore, task::spawn_blocking};
+use tokio::sync::Semaphore;
 
 /// Lists are made one at a time, so that readers take at most one core from clients.
 static TURN: Semaphore = Semaphore::const_new(1);

@@ -11,6 +11,7 @@ use crate::{
         standby::Copies,
         verify::{self, Verifications},
     },
+    tasks::spawn_blocking,
 };
 use axum::{
     Json, Router,
@@ -28,7 +29,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::sync::Arc;
-use tokio::task::spawn_blocking;
 
 type Shared = State<(Api, Verifications)>;
 type Name = Result<Path<String>, PathRejection>;

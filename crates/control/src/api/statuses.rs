@@ -3,10 +3,11 @@
 use crate::{
     handle::{Handle, ShuttingDown},
     prometheus::Lags,
+    tasks::spawn_blocking,
 };
 use pointsman_core::observe::status::Status;
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::Mutex, task::spawn_blocking, time::Instant};
+use tokio::{sync::Mutex, time::Instant};
 
 /// Maximum age of a status on listeners without logins.
 pub(crate) const FRESH: Duration = Duration::from_millis(50);

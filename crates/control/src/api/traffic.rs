@@ -18,6 +18,7 @@ use crate::{
         },
     },
     prometheus::AllMetrics,
+    tasks::spawn_blocking,
     traffic::{
         archive::{Archive, Covered},
         effects::Effects,
@@ -50,7 +51,7 @@ use pointsman_core::{
 use preview::Preview;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tokio::{sync::Semaphore, task::spawn_blocking};
+use tokio::sync::Semaphore;
 
 /// One usage query runs at a time, which bounds their memory and threads.
 static QUERIES: Semaphore = Semaphore::const_new(1);

@@ -6,7 +6,7 @@ use super::{
     timelines::{Timeline, Timelines, steps},
     traffic::{Traffic, millis},
 };
-use crate::{clock::Clock, handle::Handle, metrics::AllMetrics};
+use crate::{clock::Clock, handle::Handle, metrics::AllMetrics, tasks::spawn_blocking};
 use pointsman_core::{
     Now,
     failover::Reason,
@@ -23,7 +23,6 @@ use std::{
 };
 use tokio::{
     sync::watch,
-    task::spawn_blocking,
     time::{MissedTickBehavior, interval, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;

@@ -12,6 +12,7 @@ use crate::{
     },
     replication::standby::Copies,
     state::{Ticket, chain_id::ChainId},
+    tasks::spawn_blocking,
     traffic::archive::Archive,
 };
 use pointsman_core::{
@@ -25,7 +26,6 @@ use pointsman_core::{
 use std::sync::Arc;
 use tokio::{
     sync::{mpsc, oneshot},
-    task::spawn_blocking,
     time::timeout,
 };
 

@@ -176,7 +176,7 @@ impl Peers {
             handshakes.retain(|task| !task.is_finished());
             handshakes.truncate(PEER_HANDSHAKES - 1);
             handshakes
-                .push_front(AbortOnDropHandle::new(tasks.tracker.spawn(self.clone().admit(socket, from))));
+                .push_front(AbortOnDropHandle::new(tasks.spawn_to_end(self.clone().admit(socket, from))));
         }
     }
 

@@ -46,7 +46,7 @@ impl Steps {
         let accepting = steps.clone();
         tasks.spawn(async move {
             while let Some(stream) = accepted.recv().await {
-                accepting.tasks.tracker.spawn(accepting.clone().serve(stream));
+                accepting.tasks.spawn_to_end(accepting.clone().serve(stream));
             }
         });
         steps
@@ -61,9 +61,7 @@ impl Steps {
         loop {
             dialing.retain(|_, task| !task.is_finished());
             for peer in set.borrow_and_update().all.iter().filter(|peer| peer.id > self.peers.own().id) {
-                dialing
-                    .entry(peer.id)
-                    .or_insert_with(|| self.tasks.tracker.spawn(self.clone().dial(peer.id)));
+                dialing.entry(peer.id).or_insert_with(|| self.tasks.spawn_to_end(self.clone().dial(peer.id)));
             }
             // A peer may return while its task is ending.
             if let Ok(Err(_)) = tokio::time::timeout(2 * LONGEST_PAUSE, set.changed()).await {

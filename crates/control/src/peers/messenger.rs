@@ -104,7 +104,7 @@ impl Messenger {
                 sleep(LINGER).await;
             }
         };
-        self.tasks.tracker.spawn(async move {
+        self.tasks.spawn_to_end(async move {
             tokio::select! {
                 () = sender.run() => {}
                 () = end => {}

@@ -10,6 +10,7 @@ use crate::{
     access::clusters::{EVERYBODY, LocalPrincipals, acl_text, user},
     kafka::{Admin, CallError, admin::access::Quota},
     live,
+    tasks::spawn_blocking,
 };
 use pointsman_core::{
     access::acl::{ANY, Entry, USER},
@@ -20,10 +21,7 @@ use pointsman_core::{
 };
 use pointsman_wire::ApiKey;
 use std::{collections::BTreeSet, sync::Arc};
-use tokio::{
-    task::{JoinSet, spawn_blocking},
-    time::timeout,
-};
+use tokio::{task::JoinSet, time::timeout};
 
 /// What one cluster has said, or why it has not.
 struct Answers {

@@ -8,17 +8,14 @@ use super::{
     kinds::{FAILED, NOT_VISIBLE},
     scope::{Member, Scope},
 };
-use crate::kafka::CallError;
+use crate::{kafka::CallError, tasks::spawn_blocking};
 use pointsman_core::{
     config::ProbeKind,
     limits::READINESS_CLUSTER,
     observe::readiness::{Finding, Severity},
 };
 use std::sync::Arc;
-use tokio::{
-    task::{JoinSet, spawn_blocking},
-    time::timeout,
-};
+use tokio::{task::JoinSet, time::timeout};
 
 /// What a cluster has said, unless that has failed, and the findings on the way.
 type Inspected = (Option<Seen>, Vec<Finding>);

@@ -10,7 +10,7 @@ use crate::{
         lock::own_name,
         text::Unusable,
     },
-    tasks::Tasks,
+    tasks::{Tasks, spawn_blocking},
     watch::discovery,
 };
 use pointsman_core::{
@@ -24,7 +24,6 @@ use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, io, ops::Range, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
-    task::spawn_blocking,
     time::{Instant, timeout},
 };
 

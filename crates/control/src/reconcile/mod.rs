@@ -67,7 +67,7 @@ use crate::{
     state::{
         self, EtcdError, EtcdProblem, Forgotten, Joined, State, StateError, StateStore, changes::Changes,
     },
-    tasks::Tasks,
+    tasks::{Tasks, spawn_blocking},
     traffic::archive::Archive,
 };
 use membership::MigrationNotes;
@@ -89,7 +89,6 @@ use std::{
 use tokio::{
     net::TcpListener,
     sync::{mpsc, watch},
-    task::spawn_blocking,
     time::timeout,
 };
 
@@ -357,7 +356,7 @@ async fn launch(
         });
     }
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
-    tasks.tracker.spawn(run::Loop::new(reconciler, readiness).run(events, startup.signals, requests));
+    tasks.spawn_to_end(run::Loop::new(reconciler, readiness).run(events, startup.signals, requests));
     tasks.spawn(reminders::certificates(handle.clone()));
     tasks.spawn(reminders::differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));

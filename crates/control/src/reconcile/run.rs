@@ -86,7 +86,7 @@ impl Loop {
             Request::Status(reply) => {
                 let evidence = self.readiness.readiness_evidence(reconciler, reconciler.around.clock.now());
                 let draft = status::Draft::new(reconciler, evidence);
-                reconciler.around.tasks.tracker.spawn_blocking(move || drop(reply.send(draft.finish())));
+                reconciler.around.tasks.spawn_blocking(move || drop(reply.send(draft.finish())));
             }
             Request::Logs(chain, reply) => {
                 let _ = reply.send(logs_of(&reconciler.local(), &chain));

@@ -12,6 +12,7 @@ use crate::{
     clock::Clock,
     handle::{Applied, Handle, ShuttingDown},
     reload::in_force::InForce,
+    tasks::spawn_blocking,
     text_file, warnings,
     watch::discovery,
 };
@@ -137,7 +138,7 @@ impl Reloader {
         let _turn = self.turn.lock().await;
         let path = self.path.clone();
         let mut read = None;
-        let outcome = match tokio::task::spawn_blocking(move || load_shown(&path)).await {
+        let outcome = match spawn_blocking(move || load_shown(&path)).await {
             Ok(Ok((config, shown))) => {
                 read = Some(shown);
                 warnings(&config).iter().for_each(|warning| tracing::warn!("reload: {warning}"));

@@ -43,7 +43,7 @@ pub(super) fn undo(link: &Arc<Link>, replay: &Replay) {
 fn spawn(link: &Arc<Link>, side: &Side, all: impl Iterator<Item = InterruptedTransaction>) {
     let due = Vec::from_iter(all.map(|open| (open, Now::ZERO)));
     if !due.is_empty() {
-        link.around.tasks.spawn(Box::pin(run(link.clone(), side.clone(), due)));
+        link.around.tasks.spawn(run(link.clone(), side.clone(), due));
     }
 }
 

@@ -6,7 +6,10 @@
 //!
 //! It keeps no state and never resends a batch. The caller decides what to fetch, and what follows an error.
 
-use crate::kafka::{ACKS_MS, CallError, Connection, admin::records::Results};
+use crate::{
+    kafka::{ACKS_MS, CallError, Connection, admin::records::Results},
+    tasks::spawn_blocking,
+};
 use bytes::Bytes;
 use pointsman_core::{
     TopicPartition,
@@ -17,7 +20,7 @@ use pointsman_core::{
     },
     support::error::{INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID},
 };
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::JoinError;
 
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
 const RUN_ENDED: [i16; 3] = [OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID];

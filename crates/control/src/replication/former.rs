@@ -6,7 +6,10 @@ use super::{
     link::{Change, Fault, Link, RETRY_STOPPED, Request, Side},
     topics::{Reach, Topics},
 };
-use crate::kafka::{ACKS_MS, Brokers, CallError};
+use crate::{
+    kafka::{ACKS_MS, Brokers, CallError},
+    tasks::spawn_blocking,
+};
 use pointsman_core::{
     TopicPartition,
     log::{
@@ -15,7 +18,7 @@ use pointsman_core::{
     },
 };
 use std::{collections::BTreeMap, ops::Range, slice::from_ref, sync::Arc, time::Duration};
-use tokio::{sync::oneshot, task::spawn_blocking, time::sleep};
+use tokio::{sync::oneshot, time::sleep};
 use uuid::Uuid;
 
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -167,7 +167,7 @@ impl Lanes {
                 checked: Default::default(),
                 published: Default::default(),
             };
-            link.around.tasks.spawn(Box::pin(lane.run(added)));
+            link.around.tasks.spawn(lane.run(added));
             sender
         });
         lane.send((log.clone(), copying)).map_err(|_| Fault::Transient("the copier has ended".into()))

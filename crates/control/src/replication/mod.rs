@@ -94,16 +94,16 @@ impl Copier {
     pub(crate) fn start(source: Side, target: Side, around: Around) -> Self {
         let link = Arc::new(Link::new(source, target, around));
         let tasks = &link.around.tasks;
-        tasks.spawn(Box::pin(survey::run(link.clone(), lane::Lanes::default())));
-        tasks.spawn(Box::pin(late::run(link.clone())));
-        tasks.spawn(Box::pin(commits::run(link.clone())));
-        tasks.spawn(Box::pin(cuts::run(link.clone())));
-        tasks.spawn(Box::pin(coordinators::run(link.clone())));
-        tasks.spawn(Box::pin(timeouts::run(link.clone())));
-        tasks.spawn(Box::pin(deletions::run(link.clone())));
-        tasks.spawn(Box::pin(former::run(link.clone())));
-        tasks.spawn(Box::pin(verify::audit::run(link.clone())));
-        tasks.spawn(Box::pin(access::run(link.clone())));
+        tasks.spawn(survey::run(link.clone(), lane::Lanes::default()));
+        tasks.spawn(late::run(link.clone()));
+        tasks.spawn(commits::run(link.clone()));
+        tasks.spawn(cuts::run(link.clone()));
+        tasks.spawn(coordinators::run(link.clone()));
+        tasks.spawn(timeouts::run(link.clone()));
+        tasks.spawn(deletions::run(link.clone()));
+        tasks.spawn(former::run(link.clone()));
+        tasks.spawn(verify::audit::run(link.clone()));
+        tasks.spawn(access::run(link.clone()));
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
         synchronous::start(&link);

@@ -1,7 +1,7 @@
 //! A task that stores the state, so that decisions do not wait for the disk.
 
 use super::{State, StateStore};
-use crate::tasks::Tasks;
+use crate::tasks::{Tasks, spawn_blocking};
 use std::{
     sync::{
         Arc,
@@ -11,7 +11,6 @@ use std::{
 };
 use tokio::{
     sync::watch,
-    task::spawn_blocking,
     time::{sleep, timeout},
 };
 
@@ -54,7 +53,7 @@ impl Writer {
         let (report, fault) = watch::channel(None);
         // Not ended by the token: it ends when the writer is dropped, after it has stored the newest state.
         let running = run(store.clone(), receiver, done, failures.clone(), report);
-        tasks.tracker.spawn(async move {
+        tasks.spawn_to_end(async move {
             running.await;
             // Without this, others wait until they notice that this process has ended.
             drop(spawn_blocking(move || store.close()).await);
@@ -126,10 +125,10 @@ async fn write(
     state: Arc<State>,
     fault: &watch::Sender<Option<String>>,
 ) -> Result<(), String> {
-    let mut writing = spawn_blocking(move || {
+    let mut writing = std::pin::pin!(spawn_blocking(move || {
         state.check()?;
         store.store(&state).map_err(|error| error.to_string())
-    });
+    }));
     let ended = match timeout(OVERDUE, &mut writing).await {
         Ok(ended) => ended,
         Err(_) => {

@@ -8,6 +8,7 @@ use crate::{
     clock::Clock,
     packed::{pack, unpack},
     state::hours::{HourKey, Hours},
+    tasks::spawn_blocking,
 };
 use pointsman_core::{
     config::{EtcdConfig, traffic::UsageConfig},
@@ -21,10 +22,7 @@ use std::{
     ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
-use tokio::{
-    task::spawn_blocking,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
 

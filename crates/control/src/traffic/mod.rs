@@ -8,7 +8,11 @@ mod journal;
 mod overrides;
 pub(crate) mod query;
 
-use crate::{clock::Clock, metrics::AllMetrics, tasks::Tasks};
+use crate::{
+    clock::Clock,
+    metrics::AllMetrics,
+    tasks::{Tasks, spawn_blocking},
+};
 use archive::Archive;
 use journal::{Journal, MINUTE_MS};
 use overrides::Overrides;
@@ -31,7 +35,6 @@ use std::{
 };
 use tokio::{
     sync::watch,
-    task::spawn_blocking,
     time::{sleep, timeout},
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -85,12 +88,12 @@ pub(crate) async fn start(
         };
         if let Some(recorder) = recorder.step(false).await {
             // Not `tasks.spawn`: it ends by itself, after its last write.
-            tasks.tracker.spawn(recorders.track_future(recorder.run(tasks.stop.clone())));
+            tasks.spawn_to_end(recorders.track_future(recorder.run(tasks.stop.clone())));
         }
     }
     recorders.close();
     if let Some(archive) = archive {
-        tasks.tracker.spawn(archive.clone().run(recorders));
+        tasks.spawn_to_end(archive.clone().run(recorders));
     }
 }
 

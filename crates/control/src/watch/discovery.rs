@@ -8,6 +8,7 @@ mod dns;
 mod file;
 mod srv;
 
+use crate::tasks::spawn_blocking;
 pub(crate) use check::faults;
 use pointsman_core::config::{Address, Bootstrap, ClusterConfig};
 use std::{sync::Arc, time::Duration};
@@ -45,7 +46,7 @@ impl Source {
         match self {
             Self::File(path) => {
                 let path = path.clone();
-                let read = tokio::task::spawn_blocking(move || file::read(&path)).await;
+                let read = spawn_blocking(move || file::read(&path)).await;
                 read.unwrap_or_else(|_| Err("the process is shutting down".into()))
             }
             Self::Srv(lookup) => lookup.ask().await,

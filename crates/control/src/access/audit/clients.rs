@@ -21,7 +21,7 @@ pub(crate) fn start(audit: &Arc<Audit>, all: &AllMetrics, tasks: &Tasks) {
     }
     for (name, metrics) in all {
         // Not `tasks.spawn`: it ends by itself, after its last write.
-        tasks.tracker.spawn(record(name.clone(), metrics.clone(), audit.clone(), tasks.stop.clone()));
+        tasks.spawn_to_end(record(name.clone(), metrics.clone(), audit.clone(), tasks.stop.clone()));
     }
 }
 

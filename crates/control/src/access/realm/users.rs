@@ -8,6 +8,7 @@ use crate::{
             formats::{lines_of_users, users_of},
         },
     },
+    tasks::spawn_blocking,
     text_file,
 };
 use pointsman_core::{
@@ -23,7 +24,7 @@ use pointsman_core::{
 };
 use serde_json::json;
 use std::{path::Path, sync::Arc};
-use tokio::{runtime::Handle, task::spawn_blocking};
+use tokio::runtime::Handle;
 
 /// The users file of one virtual cluster.
 #[derive(Debug, Clone)]

@@ -5,6 +5,7 @@ use crate::{
     clock::Clock,
     handle::{Handle, served::ServedChain},
     kafka::{Brokers, Fault, Side, admin::groups::Commits},
+    tasks::spawn_blocking,
 };
 use pointsman_core::{
     TopicPartition,
@@ -22,7 +23,6 @@ use std::{
 };
 use tokio::{
     sync::watch,
-    task::spawn_blocking,
     time::{Instant, sleep},
 };
 

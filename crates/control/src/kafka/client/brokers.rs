@@ -88,7 +88,7 @@ impl Brokers {
         for (node, part) in parts {
             let mut lent = Self::new(&self.side);
             lent.connections.extend(self.connections.remove_entry(&node));
-            tasks.spawn(Box::pin(call(lent, node, part)));
+            tasks.spawn(call(lent, node, part));
         }
         InFlight { lender: self, tasks }
     }

@@ -77,7 +77,7 @@ impl Fleet {
         let (notice, run) = self.migrations.jobs.exchange(&peers, &self.migrations.handle);
         self.migrations.notice = notice;
         if let Some(run) = run {
-            local.around.tasks.spawn(Box::pin(run.complete()));
+            local.around.tasks.spawn(run.complete());
         }
     }
 

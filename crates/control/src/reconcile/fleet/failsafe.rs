@@ -109,7 +109,7 @@ impl Fleet {
         let Some(peering) = &self.peering else { return };
         let (duties, left) = (peering.duty.subscribe(), self.link.left.clone());
         // Not ended by the token: the last beacon follows the goodbye.
-        local.around.tasks.tracker.spawn(beacons::run(
+        local.around.tasks.spawn_to_end(beacons::run(
             duties,
             left,
             local.around.dialer.clone(),

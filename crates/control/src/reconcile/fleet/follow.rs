@@ -75,7 +75,7 @@ impl Fleet {
             chain.adopt(&saved, stored, clusters, now);
             if chain.handover.point.generation > point && !chain.replication.keeps_offsets() {
                 let (groups, point) = (chain.handover.groups.clone(), chain.handover.point.clone());
-                around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
+                around.tasks.spawn_blocking(move || groups.keep(&point));
             }
         }
     }

@@ -98,7 +98,7 @@ impl Fleet {
             let (metrics, name) = (local.around.metrics.clone(), self.member.name().clone());
             let archive = self.migrations.handle.archive.clone();
             let (audit, answer) = (local.around.audit.clone(), local.around.answer);
-            local.around.tasks.tracker.spawn_blocking(move || {
+            local.around.tasks.spawn_blocking(move || {
                 let text: Vec<char> =
                     answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()).chars().collect();
                 for (index, part) in text.chunks(PART).enumerate() {

@@ -148,7 +148,7 @@ impl Chain {
             delivering: logs.copiers.delivering.clone(),
             discarded: logs.copiers.discarded.clone(),
             clock: cx.around.clock,
-            tasks: cx.around.tasks.supervised(),
+            tasks: cx.around.tasks.for_copier(),
         })
     }
 

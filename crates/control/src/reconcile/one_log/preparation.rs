@@ -46,7 +46,7 @@ impl Chain {
             || source.shared.ends.polled().is_some_and(|at| now < at + OFFSETS_INTERVAL);
         shared.send_modify(|last| last.is_renewing = true);
         let (last, clock, id) = (shared.borrow().logs.clone(), cx.around.clock, self.id.clone());
-        cx.around.tasks.tracker.spawn_blocking(move || {
+        cx.around.tasks.spawn_blocking(move || {
             let next = last.renewed(before, switch);
             let logs = next.logs().clone();
             let topics = logs.iter().count();

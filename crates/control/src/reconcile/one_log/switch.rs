@@ -15,7 +15,7 @@ use super::{
     members::can_switch,
     plan::{Plan, deleted, report_passed_over},
 };
-use crate::tasks::catch_panic;
+use crate::tasks::{catch_panic, spawn_blocking};
 use pointsman_core::{
     Now,
     failover::moves::{Kind, Move, Step},
@@ -193,7 +193,7 @@ if let Some(stamping) = stamping { stamping.await; }
             switch.take_copied_ends(&before, &copied.known);
             (switch.settled, switch.has_overdue_copies) = (copied.settled, has_overdue_copies);
             report_passed_over(&switch, &before, &mut topics);
-            let made = tokio::task::spawn_blocking(move || {
+            let made = spawn_blocking(move || {
                 let (logs, taken) = prepared.switched(&before, &switch);
                 switch.check(&before, &logs).map(|()| (logs, taken))
             });

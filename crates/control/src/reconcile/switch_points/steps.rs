@@ -23,7 +23,7 @@ impl Chain {
         }
         if let Some(point) = handover.activated(&shared, generation, epoch_base) {
             let groups = handover.groups.clone();
-            cx.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
+            cx.around.tasks.spawn_blocking(move || groups.keep(&point));
         }
     }
 
@@ -53,7 +53,7 @@ impl Chain {
         let Some(check) = handover.check(on.since, leaving, now) else { return };
         let (events, id, switch) = (cx.events.clone(), id.clone(), machine.since());
         let check = move || events.send(Event::DrainChecked(id, switch, check()));
-        cx.around.tasks.tracker.spawn_blocking(check);
+        cx.around.tasks.spawn_blocking(check);
     }
 
     pub(in super::super) fn step_drain(

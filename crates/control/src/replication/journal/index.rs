@@ -72,7 +72,7 @@ fn publish(link: &Link, journal: &Journal) -> i64 {
 impl Appender {
     pub(in crate::replication) fn start(link: &Arc<Link>) -> Self {
         let (sender, queue) = mpsc::unbounded_channel();
-        link.around.tasks.spawn(Box::pin(append(link.clone(), queue)));
+        link.around.tasks.spawn(append(link.clone(), queue));
         Self(sender)
     }
 

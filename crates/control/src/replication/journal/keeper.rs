@@ -20,7 +20,7 @@ pub(super) async fn run(link: Arc<Link>) {
         let _ = timeout(4 * IDLE, link.journal.due.notified()).await;
     }
     if link.has_journal() {
-        link.around.tasks.spawn(Box::pin(index::follow(link.clone())));
+        link.around.tasks.spawn(index::follow(link.clone()));
     }
     let (mut pause, mut since) = (RETRY, None::<Now>);
     loop {

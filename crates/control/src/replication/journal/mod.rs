@@ -32,7 +32,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(super) fn start(link: &Arc<Link>) {
     if link.has_manifests || link.synchronous.is_some() {
-        link.around.tasks.spawn(Box::pin(keeper::run(link.clone())));
+        link.around.tasks.spawn(keeper::run(link.clone()));
     }
 }
 

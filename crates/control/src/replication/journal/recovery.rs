@@ -206,7 +206,7 @@ where
     let (size, mut all, mut tasks, mut results) =
         (all.len().div_ceil(REPLAY_WRITERS), all.into_iter(), JoinSet::new(), Vec::new());
     while all.len() > 0 {
-        tasks.spawn(Box::pin(work(all.by_ref().take(size).collect())));
+        tasks.spawn(work(all.by_ref().take(size).collect()));
     }
     while let Some(ended) = tasks.join_next().await {
         results.push(ended.map_err(|error| Fault::Lasting(error.to_string()))??);

@@ -92,7 +92,7 @@ impl Source {
     pub(super) fn watch(&mut self, ends: Vec<(TopicPartition, i64)>) {
         let ends = self.link.source.by_leader(ends);
         for node in ends.keys().filter(|node| self.watched.insert(**node)) {
-            self.tasks.spawn(Box::pin(watch_broker(self.link.clone(), *node, self.ends.subscribe())));
+            self.tasks.spawn(watch_broker(self.link.clone(), *node, self.ends.subscribe()));
         }
         self.ends.send_replace(ends);
     }

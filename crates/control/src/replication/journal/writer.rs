@@ -415,7 +415,7 @@ impl Writer {
     }
 
     fn delete_before(&self, partition: i32, offset: i64) {
-        self.link.around.tasks.spawn(Box::pin(Partition::new(&self.link, partition).delete_before(offset)));
+        self.link.around.tasks.spawn(Partition::new(&self.link, partition).delete_before(offset));
     }
 }
 

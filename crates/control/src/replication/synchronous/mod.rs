@@ -52,15 +52,15 @@ struct Standby {
 
 pub(super) fn start(link: &Arc<Link>) {
     let (Some(standby), tasks) = (Standby::of(link), &link.around.tasks) else { return };
-    tasks.spawn(Box::pin(watch::run(standby.clone())));
-    tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Commits)));
-    tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Barriers)));
+    tasks.spawn(watch::run(standby.clone()));
+    tasks.spawn(errands::run(standby.clone(), errands::Kind::Commits));
+    tasks.spawn(errands::run(standby.clone(), errands::Kind::Barriers));
     if link.has_journal() {
-        tasks.spawn(Box::pin(notes::run(standby.clone())));
+        tasks.spawn(notes::run(standby.clone()));
     }
-    tasks.spawn(Box::pin(exceptions::run(standby.clone())));
-    tasks.spawn(Box::pin(membership::join(standby.clone())));
-    tasks.spawn(Box::pin(membership::time_waits(standby)));
+    tasks.spawn(exceptions::run(standby.clone()));
+    tasks.spawn(membership::join(standby.clone()));
+    tasks.spawn(membership::time_waits(standby));
 }
 
 /// Polls the standby until it has reported the end of each covered copy. A resent batch is recognised only before that end.

@@ -50,7 +50,7 @@ pub(super) async fn run(standby: Standby) {
                         brokers: Brokers::new(&link.target),
                         ends: BTreeMap::new(),
                     };
-                    link.around.tasks.spawn(Box::pin(watcher.run()));
+                    link.around.tasks.spawn(watcher.run());
                 }
                 (Some(Owner::Peer), Ok(_)) if marks.copied(of) >= 0 => {}
                 (Some(Owner::Peer), Err(_)) => (link.target.look_up)(from_ref(&log.0)),

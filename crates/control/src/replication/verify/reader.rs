@@ -5,7 +5,7 @@ use super::{
     ATTEMPTS, PAUSE,
     compare::{Digest, Records},
 };
-use crate::kafka::Brokers;
+use crate::{kafka::Brokers, tasks::spawn_blocking};
 use pointsman_core::{
     TopicPartition,
     log::{
@@ -14,7 +14,7 @@ use pointsman_core::{
     },
 };
 use std::{collections::VecDeque, ops::Range, slice::from_ref};
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 
 /// No further batch of a response is opened after so many records: about 5 MB.
 const BUFFERED: usize = 100_000;

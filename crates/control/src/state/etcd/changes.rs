@@ -95,7 +95,7 @@ impl Changes {
     /// Follows etcd, and stores what is offered.
     pub(crate) fn follow(self: Arc<Self>, tasks: &Tasks) {
         let stop = tasks.stop.clone();
-        tasks.tracker.spawn(async move {
+        tasks.spawn_to_end(async move {
             let round = || async {
                 sleep(FLEET_CHANGES_POLL).await;
                 self.store_offered().await.err()

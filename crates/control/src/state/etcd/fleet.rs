@@ -29,7 +29,7 @@ use crate::{
     clock::Clock,
     peers::Peers,
     state::{State, StateError, lock},
-    tasks::Tasks,
+    tasks::{Tasks, spawn_blocking},
 };
 use pointsman_core::{
     Now,
@@ -41,7 +41,6 @@ use round::Rounds;
 use std::{future::pending, sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, watch},
-    task::spawn_blocking,
     time::{Instant, sleep, timeout},
 };
 
@@ -229,8 +228,8 @@ impl Joined {
         let (has_left, left) = watch::channel(false);
         let link = Link { batches, left, announced, journals, outbox, proposals, wake: wake.clone() };
         // Not ended by the token: the last state and the last facts are written before the instance leaves.
-        let writer = tasks.tracker.spawn(store(rounds.space.clone(), proposed, wake.clone(), report.clone()));
-        tasks.tracker.spawn(async move {
+        let writer = tasks.spawn_to_end(store(rounds.space.clone(), proposed, wake.clone(), report.clone()));
+        tasks.spawn_to_end(async move {
             if let Some(by) = make_rounds(&mut rounds, wanted, &shared, (&wake, revisions), &*report).await {
                 lost.send_replace(Some(by));
             }

@@ -15,7 +15,7 @@ use super::{
     facts::Facts,
     roster,
 };
-use crate::{clock::Clock, state::text::is_guarded};
+use crate::{clock::Clock, state::text::is_guarded, tasks::spawn_blocking};
 use pointsman_core::{
     Now,
     fleet::{Basis, Leader, Peer, Report, RosterChange, View},
@@ -23,7 +23,6 @@ use pointsman_core::{
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use tokio::task::spawn_blocking;
 
 /// Deadline of a request to one member. The next member is asked before the permit ends.
 const PATIENCE: Duration = Duration::from_secs(1);
