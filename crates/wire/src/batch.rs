@@ -77,6 +77,7 @@ pub struct BatchHeader {
 impl BatchHeader {
     /// The header at the start of `bytes`; `None` when they are fewer than [`HEADER_LEN`] or of an older format.
     #[must_use]
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let header: &[u8; HEADER_LEN] = bytes.first_chunk()?;
         let magic = i8::from_be_bytes(at(header, MAGIC_AT)?);
@@ -114,12 +115,14 @@ impl BatchHeader {
     }
 }
 
+#[inline]
 fn at<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at + N)?.try_into().ok()
 }
 
 /// Overwrites `baseOffset` of the batch that starts at `batch[0]`; false when too few bytes are there.
 #[must_use]
+#[inline]
 pub fn patch_base_offset(batch: &mut [u8], offset: i64) -> bool {
     patch(batch, BASE_OFFSET_AT, &offset.to_be_bytes())
 }
@@ -127,6 +130,7 @@ pub fn patch_base_offset(batch: &mut [u8], offset: i64) -> bool {
 /// Overwrites `partitionLeaderEpoch` of the batch of format 2 that starts at `batch[0]`; false when too few bytes are
 /// there.
 #[must_use]
+#[inline]
 pub fn patch_partition_leader_epoch(batch: &mut [u8], epoch: i32) -> bool {
     patch(batch, PARTITION_LEADER_EPOCH_AT, &epoch.to_be_bytes())
 }
@@ -156,6 +160,7 @@ pub fn patch_producer(header: &mut [u8], id: i64, epoch: i16, sequence: i32) -> 
     patch(header, PRODUCER_ID_AT, &new) && patch(header, CRC_AT, &crc.to_be_bytes())
 }
 
+#[inline]
 fn patch(batch: &mut [u8], at: usize, with: &[u8]) -> bool {
     let Some(place) = batch.get_mut(at..at + with.len()) else { return false };
     place.copy_from_slice(with);
@@ -247,6 +252,36 @@ impl Batches {
         self.header(input, left)
     }
 
+    /// Passes as much of `input` as repeated calls of [`next`](Self::next) would, and returns that number of bytes. `visit` gets each
+    /// header, and whether the blob holds all of its batch.
+    #[inline]
+    pub fn patch_headers(
+        &mut self,
+        input: &mut [u8],
+        mut visit: impl FnMut(&mut [u8], bool),
+    ) -> Result<usize, DecodeError> {
+        let start = self.position;
+        let end = input.len().min(self.len - start);
+        loop {
+            self.skip(start + end - self.position);
+            // It is empty, or begins with a batch.
+            let mut rest = &mut input[self.position - start..end];
+            while let Some(size) = size_if_whole(rest) {
+                visit(&mut rest[..HEADER_LEN], true);
+                rest = &mut rest[size..];
+            }
+            self.position = start + end - rest.len();
+            if rest.is_empty() {
+                return Ok(end);
+            }
+            match self.next(rest)? {
+                Some(BatchEvent::Header { len, complete, .. }) => visit(&mut rest[..len], complete),
+                Some(BatchEvent::Body { .. }) => {}
+                Some(BatchEvent::End) | None => return Ok(self.position - start),
+            }
+        }
+    }
+
     fn body(&mut self, input: &[u8]) -> Option<BatchEvent> {
         let len = self.skip.min(input.len());
         if len == 0 {
@@ -291,6 +326,13 @@ impl Batches {
     }
 }
 
+/// The size of the batch that `bytes` begin with, if it has format 2 and they hold all of it.
+#[inline]
+fn size_if_whole(bytes: &[u8]) -> Option<usize> {
+    let size = usize::try_from(BatchHeader::parse(bytes)?.batch_length).ok()? + LOG_OVERHEAD;
+    (HEADER_LEN..=bytes.len()).contains(&size).then_some(size)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -311,6 +353,66 @@ mod tests {
                 None => {
                     assert!(arrived < blob.len(), "stuck at {}", batches.position());
                     arrived = (arrived + piece).min(blob.len());
+                }
+            }
+        }
+    }
+
+    /// What [`Batches::patch_headers`] must do.
+    fn patch_by_events(
+        batches: &mut Batches,
+        input: &mut [u8],
+        mut visit: impl FnMut(&mut [u8], bool),
+    ) -> Result<usize, DecodeError> {
+        let start = batches.position();
+        loop {
+            let at = batches.position() - start;
+            match batches.next(&input[at..])? {
+                Some(BatchEvent::Header { len, complete, .. }) => visit(&mut input[at..at + len], complete),
+                Some(BatchEvent::Body { .. }) => {}
+                Some(BatchEvent::End) | None => return Ok(at),
+            }
+        }
+    }
+
+    /// The blob is the first `len` of `bytes`. Before each piece, up to `spliced` bytes pass unseen.
+    fn assert_patched_alike(bytes: &[u8], len: usize, piece: usize, spliced: usize) {
+        fn mark(header: &mut [u8], complete: bool) {
+            for byte in header {
+                *byte = byte.wrapping_add(1 + u8::from(complete));
+            }
+        }
+        let (mut fast, mut slow) = (Batches::new(len), Batches::new(len));
+        let (mut got, mut expected, mut arrived) = (bytes.to_vec(), bytes.to_vec(), 0);
+        while arrived < bytes.len() {
+            assert_eq!(fast.skip(spliced), slow.skip(spliced));
+            let at = slow.position();
+            arrived = bytes.len().min(at.max(arrived) + piece);
+            let passed = fast.patch_headers(&mut got[at..arrived], mark);
+            let wanted = patch_by_events(&mut slow, &mut expected[at..arrived], mark);
+            assert_eq!(
+                (passed, fast.position(), fast.body_left(), &got),
+                (wanted, slow.position(), slow.body_left(), &expected),
+                "{len} bytes in pieces of {piece}, {spliced} spliced"
+            );
+        }
+    }
+
+    #[test]
+    fn patching_headers_equals_the_events_for_any_format_length_and_split() {
+        let one = record_batch(0, 1);
+        for magic in [0, 1, 2, 3, 0xff] {
+            for length in [i32::MIN, -1, 0, 4, 5, 22, 48, 49, 60, i32::MAX] {
+                let mut odd = one.to_vec();
+                odd[MAGIC_AT] = magic;
+                odd[BATCH_LENGTH_AT..][..4].copy_from_slice(&length.to_be_bytes());
+                odd.resize(LOG_OVERHEAD + usize::try_from(length.clamp(5, 60)).unwrap(), 0);
+                let bytes = [&one[..], &odd[..], &one[..], &one[..]].concat();
+                for n in 1..=bytes.len() {
+                    for (len, piece) in [(bytes.len(), n), (n, bytes.len()), (n, 7)] {
+                        assert_patched_alike(&bytes, len, piece, 0);
+                        assert_patched_alike(&bytes, len, piece, 5);
+                    }
                 }
             }
         }
