@@ -14,10 +14,11 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    cursor::Event,
+    cursor::{Event, Kind},
     edit::walk_mut,
     error::DecodeError,
     tables::{delete_records_request as delete, fetch_request as fetch, list_offsets_request as list},
+    whole,
 };
 use std::sync::Arc;
 
@@ -82,7 +83,18 @@ pub(crate) fn ask(
     let message = key.request(version)?;
     let mut asker =
         Asker { key, version, scan, reader, cx, now, count: 0, epoch_at: None, elsewhere: Vec::new() };
-    walk_mut(message, version, body, |event, bytes| asker.event(event, bytes))?;
+    whole::visit(
+        message,
+        version,
+        &mut *body,
+        #[inline(always)]
+        |event, body| {
+            if matches!(event.kind, Kind::Scalar) {
+                asker.event(event, &mut body[event.at..event.at + event.len]);
+            }
+            Ok::<_, DecodeError>(())
+        },
+    )?;
     for at in asker.elsewhere {
         body[at..at + 4].fill(0xff);
     }
@@ -286,6 +298,7 @@ fn deletion(scan: &Scan, number: usize, cx: &Context<'_>) -> Option<i64> {
     log.deletions(before).into_iter().find(|(deletes, _)| *deletes == cluster).map(|(_, offset)| offset)
 }
 
+#[inline]
 pub(super) fn read_i64(bytes: &[u8]) -> i64 {
     bytes.try_into().map_or(-1, i64::from_be_bytes)
 }

@@ -17,12 +17,12 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    batch::{BASE_OFFSET_AT, BatchEvent, Batches, MAGIC_AT, patch_base_offset, patch_partition_leader_epoch},
+    batch::{BASE_OFFSET_AT, Batches, MAGIC_AT, patch_base_offset, patch_partition_leader_epoch},
     cursor::{Event, Kind},
-    edit::walk_mut,
     error::DecodeError,
     schema::{Entity, Field},
     tables::fetch_response as fetch,
+    whole,
 };
 use uuid::Uuid;
 
@@ -40,15 +40,24 @@ pub(crate) fn translate(
         return Ok(());
     }
     let mut numbers = Numbers::default();
-    walk_mut(key.response(version)?, version, body, |event, bytes| {
-        if !matches!(event.kind, Kind::Chunk { .. }) {
-            numbers.event(key, event, bytes, scan, cx);
-        } else if let Some(section) = numbers.place.section(scan)
-            && event.field.id == fetch::RESPONSES_PARTITIONS_RECORDS
-        {
-            batches(&section, bytes);
-        }
-    })
+    whole::visit(
+        key.response(version)?,
+        version,
+        body,
+        #[inline(always)]
+        |event, body| {
+            let bytes = &mut body[event.at..event.at + event.len];
+            if Numbers::reads(event) {
+                numbers.event(key, event, bytes, scan, cx);
+            } else if matches!(event.kind, Kind::Chunk { .. })
+                && event.field.id == fetch::RESPONSES_PARTITIONS_RECORDS
+                && let Some(section) = numbers.section(scan)
+            {
+                batches(&section, bytes);
+            }
+            Ok(())
+        },
+    )
 }
 
 /// Replaces the offsets of a response that acknowledges every batch. `None`: it is another one, and is unchanged.
@@ -159,7 +168,13 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// Takes everything but records.
+    /// Whether an event can name a topic or a partition, or has a value to replace.
+    #[inline]
+    pub(crate) fn reads(event: &Event) -> bool {
+        matches!(event.kind, Kind::Scalar | Kind::Text { .. })
+    }
+
+    /// Takes an event that it [`reads`](Self::reads).
     pub(crate) fn event(
         &mut self,
         key: ApiKey,
@@ -201,16 +216,9 @@ impl Numbers {
         )
     }
 
-    /// Takes the header of a batch of a Fetch.
-    pub(crate) fn header(&self, header: &mut [u8], scan: &Scan) {
-        if let Some(section) = self.place.section(scan) {
-            batch(&section, header);
-        }
-    }
-
-    /// Whether the records that come next are numbered.
-    pub(crate) fn has_section(&self, scan: &Scan) -> bool {
-        self.place.section(scan).is_some()
+    /// The section of the records that come next; `None`: they keep their offsets.
+    pub(crate) fn section(&self, scan: &Scan) -> Option<Section> {
+        self.place.section(scan)
     }
 
     fn number(&self, key: ApiKey, field: &Field, offset: i64, scan: &Scan, cx: &Context<'_>) -> Option<i64> {
@@ -278,19 +286,13 @@ fn is_home(cx: &Context<'_>) -> bool {
 
 /// All records of a partition.
 fn batches(section: &Section, records: &mut [u8]) {
-    let mut batches = Batches::new(records.len());
     // What follows a batch that is no batch is left as it is: the client sees what the broker sent.
-    while let Ok(Some(next)) = batches.next(&records[batches.position()..]) {
-        match next {
-            BatchEvent::Header { at, .. } => batch(section, &mut records[at..]),
-            BatchEvent::End => return,
-            BatchEvent::Body { .. } => {}
-        }
-    }
+    _ = Batches::new(records.len()).patch_headers(records, |header, _| batch(section, header));
 }
 
-/// The base offset and the leader epoch lie outside the checksum.
-fn batch(section: &Section, header: &mut [u8]) {
+/// Patches the header of a batch. The base offset and the leader epoch lie outside the checksum.
+#[inline]
+pub(crate) fn batch(section: &Section, header: &mut [u8]) {
     let base = section.base(base_offset(header));
     let patched = patch_base_offset(header, base)
         && (section.is_open()
@@ -300,6 +302,7 @@ fn batch(section: &Section, header: &mut [u8]) {
 }
 
 /// The base offset of the batch that begins `header`.
+#[inline]
 pub(super) fn base_offset(header: &[u8]) -> i64 {
     header.get(BASE_OFFSET_AT..BASE_OFFSET_AT + 8).map_or(-1, read_i64)
 }

@@ -6,6 +6,7 @@
 
 use crate::{
     Now, limits,
+    log::Section,
     rules::{
         Intake, View, error_text,
         numbers::{self, response::Numbers},
@@ -20,7 +21,7 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    batch::{BatchEvent, Batches, PARTITION_LEADER_EPOCH_AT},
+    batch::{BatchHeader, Batches, PARTITION_LEADER_EPOCH_AT},
     cursor::{Cursor, Event, Kind},
     error::DecodeError,
     header,
@@ -176,6 +177,12 @@ struct Numbered {
     scan: Box<Scan>,
 }
 
+impl Numbered {
+    fn section(&self) -> Option<Section> {
+        self.numbers.section(&self.scan)
+    }
+}
+
 impl std::fmt::Debug for Stream {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Stream").field("position", &self.cursor.position()).field("done", &self.done).finish()
@@ -198,8 +205,15 @@ impl Stream {
         let start = self.cursor.position();
         loop {
             let at = self.cursor.position() - start;
-            let Some(allowed) = self.allow_records(&mut bytes[at..])? else { return Ok(at) };
-            let Some(event) = self.cursor.next(&bytes[at..at + allowed])? else { return Ok(at) };
+            if self.batches.is_some() {
+                let passed = self.pass_records(&mut bytes[at..])?;
+                if self.cursor.blob_left() > 0 {
+                    return Ok(at + passed);
+                }
+                self.batches = None;
+                continue;
+            }
+            let Some(event) = self.cursor.next(&bytes[at..])? else { return Ok(at) };
             if matches!(event.kind, Kind::End) {
                 self.done = true;
                 return Ok(self.cursor.position() - start);
@@ -209,7 +223,9 @@ impl Stream {
                 redirects.event(&event, bytes, &self.view.context());
             }
             self.patch(&event, bytes);
-            if let Some(Numbered { numbers, scan }) = &mut self.numbers {
+            if let Some(Numbered { numbers, scan }) = &mut self.numbers
+                && Numbers::reads(&event)
+            {
                 numbers.event(ApiKey::FETCH, &event, bytes, scan, &self.view.context());
             }
             if let Some(tally) = &mut self.tally {
@@ -232,39 +248,36 @@ impl Stream {
         }
     }
 
-    /// Within records whose epochs or offsets must be patched, a batch header passes only whole. Returns how many bytes the cursor may see.
-    fn allow_records(&mut self, bytes: &mut [u8]) -> Result<Option<usize>, DecodeError> {
-        let Some(batches) = &mut self.batches else { return Ok(Some(bytes.len())) };
-        match batches.next(bytes)? {
-            None => Ok(None),
-            Some(event @ BatchEvent::Header { len, header, .. }) => {
-                if let Some(tally) = &mut self.tally {
-                    tally.batch(&event);
+    /// Patches and counts the batches that have arrived, and returns how many bytes have passed. A batch header passes only whole.
+    #[inline(never)]
+    fn pass_records(&mut self, bytes: &mut [u8]) -> Result<usize, DecodeError> {
+        let Some(batches) = &mut self.batches else { return Ok(0) };
+        let (cx, mut tally) = (self.view.context(), self.tally.as_deref_mut());
+        let section = self.numbers.as_ref().and_then(Numbered::section);
+        let passed = batches.patch_headers(
+            bytes,
+            #[inline(always)]
+            |bytes, complete| {
+                if let Some(header) = BatchHeader::parse(bytes) {
+                    if let Some(tally) = &mut tally {
+                        tally.batch(&header, complete);
+                    }
+                    let epoch = cx.virtual_epoch(header.partition_leader_epoch);
+                    bytes[PARTITION_LEADER_EPOCH_AT..][..4].copy_from_slice(&epoch.to_be_bytes());
                 }
-                if let Some(header) = header {
-                    let epoch = self.view.context().virtual_epoch(header.partition_leader_epoch);
-                    bytes[PARTITION_LEADER_EPOCH_AT..PARTITION_LEADER_EPOCH_AT + 4]
-                        .copy_from_slice(&epoch.to_be_bytes());
+                if let Some(section) = &section {
+                    numbers::response::batch(section, bytes);
                 }
-                if let Some(Numbered { numbers, scan }) = &self.numbers {
-                    numbers.header(&mut bytes[..len], scan);
-                }
-                Ok(Some(len))
-            }
-            Some(BatchEvent::Body { len, .. }) => Ok(Some(len)),
-            Some(BatchEvent::End) => {
-                self.batches = None;
-                Ok(Some(bytes.len()))
-            }
-        }
+            },
+        )?;
+        Ok(self.cursor.skip(passed))
     }
 
     fn patch(&mut self, event: &Event, bytes: &mut [u8]) {
         match event.kind {
             Kind::Blob { len: Some(len) } if len > 0 && event.field.name == "Records" => {
-                let is_numbered = |n: &Numbered| n.numbers.has_section(&n.scan);
                 let patched = self.view.context().active.epoch_base != 0
-                    || self.numbers.as_ref().is_some_and(is_numbered);
+                    || self.numbers.as_ref().and_then(Numbered::section).is_some();
                 let counted = self.tally.as_ref().is_some_and(|tally| tally.is_exact);
                 self.batches = (patched || counted).then(|| Batches::new(len as usize));
             }

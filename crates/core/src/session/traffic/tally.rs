@@ -9,7 +9,7 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    batch::{BatchEvent, Batches},
+    batch::{BatchEvent, BatchHeader, Batches},
     cursor::{Event, Kind},
     error::DecodeError,
     schema::{Entity, Message},
@@ -85,7 +85,9 @@ impl Tally {
                 while let Ok(Some(next)) = batches.next(&bytes[batches.position()..])
                     && next != BatchEvent::End
                 {
-                    self.batch(&next);
+                    if let BatchEvent::Header { header: Some(header), complete, .. } = next {
+                        self.batch(&header, complete);
+                    }
                 }
             }
         });
@@ -113,9 +115,10 @@ impl Tally {
     }
 
     /// Clients drop a batch that is cut off, and applications do not see control batches.
-    pub(crate) fn batch(&mut self, event: &BatchEvent) {
-        if let (BatchEvent::Header { header: Some(header), complete, .. }, false) = (event, self.is_share()) {
-            self.add_records(if *complete && !header.is_control() { header.records_count.into() } else { 0 });
+    #[inline]
+    pub(crate) fn batch(&mut self, header: &BatchHeader, complete: bool) {
+        if !self.is_share() {
+            self.add_records(if complete && !header.is_control() { header.records_count.into() } else { 0 });
         }
     }
 
