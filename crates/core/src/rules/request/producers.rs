@@ -7,7 +7,7 @@ use crate::{
 };
 use pointsman_wire::{
     ApiKey,
-    batch::{BatchEvent, BatchHeader, Batches, patch_producer},
+    batch::{BatchHeader, Batches, patch_producer},
     tables::{
         add_offsets_to_txn_request, add_partitions_to_txn_request, end_txn_request, init_producer_id_request,
         txn_offset_commit_request,
@@ -75,17 +75,12 @@ pub(super) fn patch_batches(
     place: Option<(&TopicRef, i32)>,
     cx: &Context<'_>,
 ) {
-    let mut batches = Batches::new(bytes.len());
     // What follows a batch that is no batch is left as it is: the broker will refuse it.
-    while let Ok(Some(next)) = batches.next(&bytes[batches.position()..]) {
-        match next {
-            BatchEvent::Header { at, header: Some(header), .. } => {
-                patch_batch(&mut bytes[at..], &header, version, place, cx);
-            }
-            BatchEvent::End => return,
-            _ => {}
+    _ = Batches::new(bytes.len()).patch_headers(bytes, |bytes, _| {
+        if let Some(header) = BatchHeader::parse(bytes) {
+            patch_batch(bytes, &header, version, place, cx);
         }
-    }
+    });
 }
 
 /// Puts the producer that the active cluster knows into a batch, of which at least the header is there.
