@@ -20,15 +20,8 @@ pub(crate) fn simulate(args: &[String]) -> Result<(), String> {
 }
 
 fn run(program: &str, args: &[String]) -> Result<(), String> {
-    let features = if args.first().is_some_and(|drill| drill == "fleet") {
-        "drills,mirror,sim"
-    } else if args.iter().any(|arg| arg == "--mirror") {
-        "drills,mirror"
-    } else {
-        "drills"
-    };
     let run = format!(
-        "run --quiet --package pointsman-testkit --no-default-features --features {features} --bin {program}"
+        "run --quiet --package pointsman-testkit --no-default-features --features drills --bin {program}"
     );
     pass_on(program, &run, args)
 }

@@ -1,4 +1,4 @@
-//! `pointsman reset-offsets` with running consumers, on the sandbox. `cargo xtask drill reset` does it with real clients.
+//! `pointsman reset-offsets` with running consumers, on the sandbox. `cargo xtask drill day --events seek` does it with real clients.
 
 use crate::support::{
     BINARY,

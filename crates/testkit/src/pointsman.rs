@@ -92,10 +92,6 @@ pub struct Spec<'a> {
     pub patient: bool,
     /// Patterns of topics, one for each cluster, which makes it a chain of its own. Empty: the clusters are one chain.
     pub routes: &'a [&'a str],
-    /// Whether the clusters hold the same logs.
-    pub mirrored: bool,
-    /// Whether MirrorMaker 2 copies the records.
-    pub mirrormaker: bool,
     /// The value of `positions`; `None`: the default.
     pub positions: Option<&'a str>,
     /// Slots of one port; `None`: Pointsman's default.
@@ -104,8 +100,6 @@ pub struct Spec<'a> {
     pub advertise: &'a str,
     /// How long consumers may stay at a planned move; `None`: as by default.
     pub consumer_drain: Option<Duration>,
-    /// Mechanisms that it must do without, in the words of its feature `broken`.
-    pub without: &'a [String],
     /// How clients get in, and how it gets into the clusters; `None`: everybody by plain TCP.
     pub secured: Option<&'a Secured>,
 }
@@ -129,13 +123,10 @@ impl<'a> Spec<'a> {
             passthrough: false,
             patient: false,
             routes: &[],
-            mirrored: false,
-            mirrormaker: false,
             positions: None,
             slots: None,
             advertise: "127.0.0.1",
             consumer_drain: None,
-            without: &[],
             secured: None,
         }
     }
@@ -153,7 +144,7 @@ impl Pointsman {
     /// Starts it with the first cluster active, whatever a run before has left, and waits until clients are served on every
     /// port.
     pub fn start(place: &Place, spec: &Spec<'_>) -> Result<Self, String> {
-        let mut running = Self::launch(place, &config_text(place, spec), spec.log, spec.without)?;
+        let mut running = Self::launch(place, &config_text(place, spec), spec.log)?;
         if spec.secured.is_some() {
             return running.ready(place);
         }
@@ -165,16 +156,16 @@ impl Pointsman {
 
     /// Starts it with a configuration of one's own, and waits until clients can be served.
     pub fn start_with(place: &Place, config: &str, log: &str) -> Result<Self, String> {
-        Self::launch(place, config, log, &[])?.ready(place)
+        Self::launch(place, config, log)?.ready(place)
     }
 
-    fn launch(place: &Place, text: &str, log: &str, without: &[String]) -> Result<Self, String> {
+    fn launch(place: &Place, text: &str, log: &str) -> Result<Self, String> {
         let config = place.dir.join("pointsman.yaml");
         cache::write(&config, text)?;
         let _ = fs::remove_file(place.state_file());
         let log = place.dir.join(log);
         let output = fs::File::create(&log).map_err(|e| format!("{}: {e}", log.display()))?;
-        Self::spawn(place, (output, log), without)
+        Self::spawn(place, (output, log))
     }
 
     /// Ends it by SIGKILL, does something with its state file, and starts it again.
@@ -187,18 +178,15 @@ impl Pointsman {
         meanwhile(&place.state_file()).map_err(|e| format!("the state file: {e}"))?;
         let output = fs::File::options().append(true).open(&self.log);
         let output = output.map_err(|e| format!("{}: {e}", self.log.display()))?;
-        *self = Self::spawn(place, (output, self.log.clone()), &[])?.ready(place)?;
+        *self = Self::spawn(place, (output, self.log.clone()))?.ready(place)?;
         Ok(())
     }
 
-    fn spawn(place: &Place, (output, log): (fs::File, PathBuf), without: &[String]) -> Result<Self, String> {
+    fn spawn(place: &Place, (output, log): (fs::File, PathBuf)) -> Result<Self, String> {
         let config = place.dir.join("pointsman.yaml");
         let errors = output.try_clone().map_err(|e| format!("{}: {e}", log.display()))?;
         let mut command = Command::new(&place.binary);
         command.args(["run", "-c"]).arg(&config).current_dir(&place.dir);
-        if !without.is_empty() {
-            command.env("POINTSMAN_BROKEN", without.join(","));
-        }
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         Ok(Self {
             process: Process::spawn("pointsman", &mut command)?,
@@ -267,14 +255,7 @@ pub(crate) fn config_text(place: &Place, spec: &Spec<'_>) -> String {
     let mode = if spec.passthrough {
         "    mode: passthrough\n".to_owned()
     } else {
-        let replication = if spec.mirrored {
-            "identical_offsets"
-        } else if spec.mirrormaker {
-            "mirrormaker2"
-        } else {
-            "none"
-        };
-        format!("    advertise: '{}'\n    replication: {replication}\n", spec.advertise)
+        format!("    advertise: '{}'\n    replication: none\n", spec.advertise)
     };
     let slots = spec.slots.map(|slots| format!("    slots: {slots}\n")).unwrap_or_default();
     let route = |(topics, name)| format!("{{ topics: '{topics}', chain: [{name}] }}");
@@ -313,17 +294,14 @@ mod tests {
     fn the_configuration_is_one_that_pointsman_accepts() {
         let chain =
             [("primary", "127.0.0.1:1,127.0.0.1:2".to_owned()), ("secondary", "127.0.0.1:3".to_owned())];
-        for (ports, mirrored, passthrough, slots) in [
-            (vec![9092], true, false, Some(1)),
-            (vec![9092, 9093], false, false, None),
-            (vec![9092, 9093], false, true, None),
-        ] {
+        for (ports, passthrough, slots) in
+            [(vec![9092], false, Some(1)), (vec![9092, 9093], false, None), (vec![9092, 9093], true, None)]
+        {
             let hold = Duration::from_millis(1500);
             let place =
                 Place { binary: PathBuf::from("pointsman"), ports, admin_port: 9901, dir: PathBuf::new() };
-            let consumer_drain = (!mirrored && !passthrough).then_some(Duration::from_millis(700));
-            let spec =
-                Spec { mirrored, passthrough, slots, consumer_drain, ..Spec::new(&chain, hold, "log") };
+            let consumer_drain = (!passthrough).then_some(Duration::from_millis(700));
+            let spec = Spec { passthrough, slots, consumer_drain, ..Spec::new(&chain, hold, "log") };
             let text = config_text(&place, &spec);
             let config =
                 pointsman_core::config::Config::parse(&text, "pointsman.yaml", Path::new("/tmp")).unwrap();
@@ -333,7 +311,6 @@ mod tests {
             if let Some(drain) = consumer_drain {
                 assert_eq!(config.virtual_clusters[0].failover.consumer_drain, drain);
             }
-            assert_eq!(config.virtual_clusters[0].replication.keeps_offsets(), mirrored);
         }
     }
 

@@ -4,8 +4,7 @@ use super::{Ground, LIMIT, Raw, TOPIC, back, direct, expect, ground, standbys::r
 use crate::support::ground::start_strict;
 use pointsman_sandbox::Cluster;
 use pointsman_testkit::{
-    clients::{ClientKind, Driver, DriverSpec, Event, Mode, install},
-    drill::pingpong::idempotent,
+    clients::{ClientKind, Driver, DriverSpec, Event, Mode, idempotent, install},
     skip::skipped,
 };
 use tokio::task::block_in_place;

@@ -1,4 +1,4 @@
-//! `pointsman migrate` and `evacuate` on the sandbox. `cargo xtask drill migrate` has real clients.
+//! `pointsman migrate` and `evacuate` on the sandbox. `cargo xtask drill day --setup flat` has real clients.
 
 #[path = "migration_access.rs"]
 mod access;

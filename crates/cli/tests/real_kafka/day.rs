@@ -25,6 +25,14 @@ fn the_printed_rights_are_enough_for_a_day() {
 
 #[test]
 #[ignore = "needs Apache Kafka"]
+fn resets_and_migrations_with_transactions_give_no_wrong_result() {
+    let args = "--setup flat --clients java --transactions java --length 15 --patience 180 \
+                --events migrate,reset,migrate+crash,evacuate";
+    drill_or_skip("a day with migrations", || Ok(()), play, args);
+}
+
+#[test]
+#[ignore = "needs Apache Kafka"]
 fn a_short_day_in_a_mesh_gives_no_wrong_result() {
     let args = "--setup mesh --clients java --length 25 --patience 180 \
                 --events lose,return,switch,migrate,switch-b,restart,reset,grow";

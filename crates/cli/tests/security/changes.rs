@@ -10,9 +10,8 @@ use pointsman_sandbox::{
     client::{ClientConfig, ClientError, Login, Tls, connection::Connection},
 };
 use pointsman_testkit::{
-    drill::guesses,
     process::wait_for,
-    security::{PASSWORD, USER},
+    security::{PASSWORD, USER, guesses},
 };
 use pointsman_wire::{Struct, Value};
 use std::{

@@ -6,11 +6,14 @@ use std::process::Command;
 
 use super::Program;
 use crate::cache;
+use crate::kafka::VERSION;
 use crate::kafka::install::{DRIVER, jar_list};
 use crate::process::{java_files, run};
 
 /// Only `dependency:copy-dependencies` is run on this; nothing is built.
 const POM: &str = include_str!("../../kafka/client-pom.xml");
+/// The client's handler of tokens needs it, but does not declare it.
+const JOSE: &str = "<dependency><groupId>org.bitbucket.b_c</groupId><artifactId>jose4j</artifactId><version>0.9.6</version></dependency>";
 
 /// The artifact that applications use.
 pub(crate) const CLIENTS: &str = "kafka-clients";
@@ -32,6 +35,12 @@ pub(crate) fn program(
     with_pom((name, version), &pom, (class, sources), "-Xmx192m")
 }
 
+/// A program with the current client that can also log in with OAUTHBEARER.
+pub(crate) fn with_tokens(class: &str, sources: &[(&str, &str)]) -> Result<Program, String> {
+    let pom = POM.replace("VERSION", VERSION).replace("<dependencies>", &format!("<dependencies>{JOSE}"));
+    with_pom(("java", &format!("{VERSION}-tokens")), &pom, (class, sources), "-Xmx192m")
+}
+
 /// A job that runs on a MiniCluster of Flink.
 pub fn flink() -> Result<Program, String> {
     let sources = [("Numbers.java", include_str!("../../clients/java/flink/Numbers.java"))];
@@ -41,7 +50,7 @@ pub fn flink() -> Result<Program, String> {
 /// Streams with `exactly_once_v2`, beside three members of a group that transform in transactions.
 pub fn transforms() -> Result<Program, String> {
     let sources = [("Transforms.java", include_str!("../../clients/java/transforms/Transforms.java"))];
-    program("kafka-streams", crate::kafka::VERSION, "Transforms", &sources)
+    program("kafka-streams", VERSION, "Transforms", &sources)
 }
 
 fn with_pom(

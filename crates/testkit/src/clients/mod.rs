@@ -89,6 +89,15 @@ impl ClientKind {
     }
 }
 
+/// What makes the producer of a library idempotent, in its own words. A test reads from the log that it does.
+pub fn idempotent(kind: ClientKind) -> BTreeMap<String, String> {
+    let name = match kind {
+        ClientKind::KafkaPython | ClientKind::Aiokafka => "enable_idempotence",
+        _ => "enable.idempotence",
+    };
+    BTreeMap::from([(name.to_owned(), "true".to_owned())])
+}
+
 /// Where a consumer begins that has no position, or one that the log does not have: `auto.offset.reset`.
 #[derive(Clone, Copy, Debug, Default, Serialize, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]

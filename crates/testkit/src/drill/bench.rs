@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Instant, SystemTime};
 
 use serde::Serialize;
@@ -25,8 +24,6 @@ pub(super) struct Bench {
     pub(super) place: Place,
     /// How clients and Pointsman get in, where that is not by plain TCP.
     pub(super) access: Option<Access>,
-    /// With a fleet: the number of commands so far.
-    commands: Option<AtomicUsize>,
     results: PathBuf,
     /// Keeps other drills out of the directory.
     _lock: File,
@@ -35,35 +32,23 @@ pub(super) struct Bench {
 impl Bench {
     /// Starts a primary and a secondary of so many brokers. The results go to a file that begins with `name`.
     pub(super) fn start(options: &Options, name: &str, brokers: [usize; 2]) -> Result<Self, String> {
-        Self::start_with(options, name, brokers, &[])
-    }
-
-    /// The same with further properties of all brokers.
-    pub(super) fn start_with(
-        options: &Options,
-        name: &str,
-        brokers: [usize; 2],
-        properties: &[(&str, &str)],
-    ) -> Result<Self, String> {
         let binary = binary(options)?;
         let kafka = Kafka::install()?;
-        let primary_kafka = kafka.release(options.primary_release)?;
         let mut programs = BTreeMap::new();
         for kind in &options.clients {
             programs.insert(*kind, install(*kind).map_err(|e| format!("{}: {e}", kind.name()))?);
         }
-        let (dir, lock) = claim(&results_dir()?.join(options.fleet.map_or("", |fleet| fleet.part)))?;
+        let (dir, lock) = claim(&results_dir()?)?;
         let [ports, admin] = [free_ports(options.ports)?, free_ports(1)?];
         let place = Place { ports, admin_port: admin[0], dir: dir.clone(), binary };
         let access =
             options.security.map(|security| Access::new(security, &place.binary, &dir)).transpose()?;
         let spec = |name, brokers| {
-            let mut spec = spec(options, &place, name, brokers);
-            spec.properties.extend(properties.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
+            let spec = spec(options, &place, name, brokers);
             access.as_ref().map_or(spec.clone(), |access| access.guarded(spec))
         };
         let begun = Instant::now();
-        let mut primary = Cluster::spawn(&primary_kafka, spec("primary", brokers[0]))?;
+        let mut primary = Cluster::spawn(&kafka, spec("primary", brokers[0]))?;
         let mut secondary = Cluster::spawn(&kafka, spec("secondary", brokers[1]))?;
         for cluster in [&mut primary, &mut secondary] {
             cluster.wait_ready()?;
@@ -72,25 +57,7 @@ impl Bench {
         let count: usize = brokers.iter().sum();
         eprintln!("{count} brokers in {:.1} s; results in {}", begun.elapsed().as_secs_f64(), dir.display());
         let results = dir.join(format!("{name}{}.jsonl", now_ns() / 1_000_000_000));
-        Ok(Self {
-            kafka,
-            primary,
-            secondary,
-            programs,
-            place,
-            access,
-            commands: options.fleet.map(|_| AtomicUsize::new(0)),
-            results,
-            _lock: lock,
-        })
-    }
-
-    /// Makes a cluster active, by command.
-    pub(super) fn switch(&self, to: &str) -> Result<(), String> {
-        match &self.commands {
-            Some(commands) => super::fleet::switch(&self.place, to, commands.fetch_add(1, Ordering::Relaxed)),
-            None => self.place.switch(to),
-        }
+        Ok(Self { kafka, primary, secondary, programs, place, access, results, _lock: lock })
     }
 
     /// Gives the group of each client a committed offset at the start of a topic, if it could not begin without one.

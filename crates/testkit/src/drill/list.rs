@@ -1,8 +1,7 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, outages, peers, pingpong,
-    readiness, replication, reset, traffic, transactions, upgrade,
+    day, mesh, mirrormaker, one_log, outages, peers, readiness, replication, reset, traffic, upgrade,
 };
 
 /// A drill whose options have been read.
@@ -14,7 +13,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 21] = [
+const DRILLS: [Drill; 13] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -22,27 +21,11 @@ const DRILLS: [Drill; 21] = [
         prepare: |args| with(super::Options::parse(args)?, super::failover),
     },
     Drill {
-        name: "pingpong",
-        usage: pingpong::USAGE,
-        prepare: |args| with(pingpong::Options::parse(args)?, pingpong::run),
-    },
-    Drill {
         name: "outages",
         usage: outages::USAGE,
         prepare: |args| with(outages::Options::parse(args)?, outages::run),
     },
-    Drill { name: "calm", usage: calm::USAGE, prepare: |args| with(calm::Options::parse(args)?, calm::run) },
     Drill { name: "mesh", usage: mesh::USAGE, prepare: |args| with(mesh::Options::parse(args)?, mesh::run) },
-    Drill {
-        name: "transactions",
-        usage: transactions::USAGE,
-        prepare: |args| with(transactions::options(args)?, transactions::run),
-    },
-    Drill {
-        name: "fleet",
-        usage: fleet::USAGE,
-        prepare: |args| with(fleet::Drill::parse(args)?, fleet::Drill::run),
-    },
     Drill {
         name: "peers",
         usage: peers::USAGE,
@@ -54,32 +37,9 @@ const DRILLS: [Drill; 21] = [
         prepare: |args| with(traffic::Options::parse(args)?, traffic::run),
     },
     Drill {
-        name: "logins",
-        usage: logins::USAGE,
-        prepare: |args| with(logins::Options::parse(args)?, logins::run),
-    },
-    Drill {
-        name: "guesses",
-        usage: guesses::USAGE,
-        prepare: |args| with(guesses::Options::parse(args)?, guesses::run),
-    },
-    Drill {
         name: "reset",
         usage: reset::USAGE,
         prepare: |args| with(reset::Options::parse(args)?, reset::run),
-    },
-    Drill {
-        name: "migrate",
-        usage: pingpong::migrate::USAGE,
-        prepare: |args| match args.iter().any(|arg| arg == transactions::migrate::FLAG) {
-            true => with(transactions::migrate::options(args)?, transactions::migrate::run),
-            false => with(pingpong::migrate::options(args)?, pingpong::run),
-        },
-    },
-    Drill {
-        name: "evacuate",
-        usage: evacuate::USAGE,
-        prepare: |args| with(evacuate::Options::parse(args)?, evacuate::run),
     },
     Drill {
         name: "one-log",

@@ -6,24 +6,18 @@
 //! proxy and clients are new for each. What is printed comes from the clients' lines and the clusters' logs only.
 
 mod bench;
-pub mod calm;
 mod clients;
 mod copies;
 pub mod day;
 mod envoy;
-pub mod evacuate;
 pub(crate) mod filler;
-pub mod fleet;
-pub mod guesses;
 pub mod list;
-pub mod logins;
 pub mod mesh;
 pub mod mirrormaker;
 pub mod one_log;
 mod options;
 pub mod outages;
 pub mod peers;
-pub mod pingpong;
 mod proxy;
 mod readers;
 pub mod readiness;
@@ -35,7 +29,6 @@ mod summary;
 mod table;
 mod tcp_switch;
 pub mod traffic;
-pub mod transactions;
 pub mod upgrade;
 
 pub use options::{Fault, Options, USAGE, Via};

@@ -8,11 +8,10 @@ use serde::Serialize;
 
 use super::{Security, filler};
 use crate::clients::{ClientKind, Reset};
-use crate::kafka::Release;
 
 /// How to call it.
 pub const USAGE: &str = "\
-cargo xtask drill failover [options]    (another one: cargo xtask drill pingpong)
+cargo xtask drill failover [options]
   --runs N              runs, default 1
   --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka (the default), sarama, kafkajs. With passthrough and envoy
                         the default lacks franz-go: it knows topics by an id that is another one on the other cluster
@@ -111,7 +110,7 @@ pub struct Options {
     pub reset: Reset,
     /// Whether Pointsman has `positions: one_log`.
     pub one_log: bool,
-    /// Ports of the proxy. Only the ping-pong drill changes it.
+    /// Ports of the proxy.
     pub ports: u16,
     /// Whether there are consumers without a group too.
     pub assign: bool,
@@ -125,18 +124,8 @@ pub struct Options {
     pub observe: Duration,
     /// The binary under test.
     pub binary: Option<PathBuf>,
-    /// The fleet that stands in place of one Pointsman.
-    pub fleet: Option<crate::drill::fleet::Setup>,
     /// Summary as JSON.
     pub json: bool,
-    /// Pointsman is told that the clusters hold the same logs. Only the ping-pong drill sets it.
-    pub mirrored: bool,
-    /// Pointsman is told that MirrorMaker 2 copies the records. Only the ping-pong drill sets it.
-    pub mirrormaker: bool,
-    /// Mechanisms that Pointsman must do without, in the words of its feature `broken`. Only the ping-pong drill sets it.
-    pub without: Vec<String>,
-    /// The Kafka release of the primary. Only the evacuation drill sets it.
-    pub primary_release: Release,
 }
 
 impl Default for Options {
@@ -158,12 +147,7 @@ impl Default for Options {
             security: None,
             observe: Via::Pointsman.patience(),
             binary: None,
-            fleet: None,
             json: false,
-            mirrored: false,
-            mirrormaker: false,
-            without: Vec::new(),
-            primary_release: Release::Current,
         }
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::bench::Bench;
 use super::envoy::{self, Envoy};
-use super::fleet::Fleet;
 use super::security::Access;
 use super::tcp_switch::TcpSwitch;
 use super::{Options, Via};
@@ -24,15 +23,13 @@ pub(super) enum Proxy {
     Direct,
     Tcp(#[expect(dead_code, reason = "held for its Drop")] TcpSwitch),
     Envoy(#[expect(dead_code, reason = "held for its Drop")] Envoy),
-    Fleet(Fleet),
-    Pointsman(Pointsman),
+    Pointsman(#[expect(dead_code, reason = "held for its Drop")] Pointsman),
 }
 
 /// The binary to test: given, or built now.
 pub(super) fn binary(options: &Options) -> Result<PathBuf, String> {
     match &options.binary {
         Some(given) => Ok(given.clone()),
-        None if !options.without.is_empty() => build::broken(),
         None if options.via.is_envoy() => proxies::envoy(),
         None if options.via.is_pointsman() => build::pointsman(),
         None => Ok(PathBuf::from("pointsman")),
@@ -68,32 +65,21 @@ impl Proxy {
                 let log = format!("run-{run}-proxy.log");
                 let spec = Spec {
                     passthrough,
-                    mirrored: options.mirrored,
-                    mirrormaker: options.mirrormaker,
                     positions: options.one_log.then_some("one_log"),
                     consumer_drain: options.consumer_drain,
-                    without: &options.without,
                     secured: secured.as_ref(),
                     ..Spec::new(&chain, options.hold, &log)
                 };
-                match options.fleet {
-                    Some(setup) => Fleet::start(setup, place, &spec).map(Self::Fleet),
-                    None => Pointsman::start(place, &spec).map(Self::Pointsman),
-                }
+                Pointsman::start(place, &spec).map(Self::Pointsman)
             }
         }
-    }
-
-    /// Ends the faults of a fleet.
-    pub(super) fn end_faults(&mut self) -> Result<(), String> {
-        if let Self::Fleet(fleet) = self { fleet.end_faults() } else { Ok(()) }
     }
 
     /// What clients are given as bootstrap servers.
     pub(super) fn bootstrap(&self, place: &Place, primary: &Cluster) -> String {
         match self {
             Self::Direct => primary.bootstrap(),
-            Self::Tcp(_) | Self::Envoy(_) | Self::Pointsman(_) | Self::Fleet(_) => place.bootstrap(),
+            Self::Tcp(_) | Self::Envoy(_) | Self::Pointsman(_) => place.bootstrap(),
         }
     }
 }

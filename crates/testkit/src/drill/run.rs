@@ -1,7 +1,5 @@
 //! One run: steady traffic, the fault, the failover, the recovery, the failback, the verdict.
 
-pub(super) mod turns;
-
 use std::collections::HashSet;
 use std::fs::File;
 use std::thread::sleep;
@@ -115,9 +113,6 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
 
     let victims: Vec<usize> = (0..3).map(|i| (number + i) % PRIMARY_BROKERS).collect();
     let failed_at = take_down(&mut bench.primary, options, &victims);
-    if let Proxy::Fleet(fleet) = &proxy {
-        fleet.kill_instance(number);
-    }
     observe(
         bench,
         options,

@@ -3,6 +3,8 @@
 #[cfg(feature = "drills")]
 mod balancer;
 #[cfg(feature = "drills")]
+pub(crate) mod clocks;
+#[cfg(feature = "drills")]
 mod haproxy;
 
 #[cfg(feature = "drills")]

@@ -4,16 +4,14 @@ mod delivery;
 mod events;
 mod mirrored;
 mod sequence;
-mod unread;
 
-pub use delivery::{missing, out_of_order, silences};
+pub use delivery::missing;
 pub use events::of_events;
 pub use mirrored::{
     MirroredConsumer, MirroredInput, MirroredProducer, MirroredReport, Moved, check_mirrored,
 };
 pub use pointsman_sandbox::local::history::*;
 pub use sequence::{SequenceInput, SequenceReport, Visit, check_sequence};
-pub use unread::{Unread, unread};
 
 /// A log with these values in partition 0.
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod authorizer;
 mod files;
+pub mod guesses;
 mod issuer;
 
 pub use authorizer::{AUTHORIZER, grant_rights};

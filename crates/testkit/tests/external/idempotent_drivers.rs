@@ -1,4 +1,4 @@
-//! The settings of the ping-pong drill make the producer of every library idempotent: read from the batches in the log.
+//! The settings of `clients::idempotent` make the producer of every library idempotent: read from the batches in the log.
 
 use std::time::Duration;
 
@@ -7,8 +7,7 @@ use pointsman_sandbox::{
     client::{Admin, ClientConfig},
 };
 use pointsman_testkit::{
-    clients::{ClientKind, Driver, DriverSpec, Event, Mode, install},
-    drill::pingpong::idempotent,
+    clients::{ClientKind, Driver, DriverSpec, Event, Mode, idempotent, install},
     skip::skipped,
 };
 use tokio::task::block_in_place;

@@ -7,8 +7,9 @@ use pointsman_sandbox::{
     client::{Admin, ClientConfig},
 };
 use pointsman_testkit::{
-    clients::{ClientKind, Driver, DriverSpec, Event, Mode, install, kafkajs_overlap, kafkajs_reconnect},
-    drill::pingpong::idempotent,
+    clients::{
+        ClientKind, Driver, DriverSpec, Event, Mode, idempotent, install, kafkajs_overlap, kafkajs_reconnect,
+    },
     skip::skipped,
 };
 use serde_json::{Value, json};

@@ -87,18 +87,22 @@ impl<'a> Applications<'a> {
     pub(super) fn start(&mut self, library: ClientKind, mut spec: DriverSpec) -> Result<(), String> {
         let topic = self.topics.iter().rposition(|(name, ..)| *name == spec.topic).ok_or("unknown topic")?;
         let op = match (spec.mode, self.topics[topic].1) {
-            (Mode::Consume, Content::Transactions) => {
+            (Mode::Consume, Content::Transactions | Content::Attempts) => {
                 spec.settings.insert("isolation.level".to_owned(), "read_committed".to_owned());
                 "consume"
             }
             (Mode::Consume, _) => "consume",
             (_, Content::Keyed) => "produce",
             (_, Content::Transactions) => "transact",
+            (_, Content::Attempts) => {
+                spec.mode = Mode::Transact;
+                "transact"
+            }
             (_, Content::Table) => "update",
         };
         let started = self.journal.clock.now();
         let driver = match library {
-            ClientKind::Java => self.jvm.send(op, &spec).map(|()| None)?,
+            ClientKind::Java if spec.mode != Mode::Transact => self.jvm.send(op, &spec).map(|()| None)?,
             _ => Some(Driver::start(&install(library)?, &spec)?),
         };
         self.clients.push(Client { library, spec, topic, driver, started, rewound: None, closed: None });
@@ -114,6 +118,13 @@ impl<'a> Applications<'a> {
     pub(super) fn wait_progress(&self) -> Result<(), String> {
         let (clock, now) = (self.journal.clock, Some(self.journal.clock.now()));
         self.wait(|client| client.closed.is_none(), |events| records::last_progress(events, clock) >= now)
+    }
+
+    /// The same for producers. A group may have to wait for a session to end.
+    pub(super) fn wait_written(&self) -> Result<(), String> {
+        let (clock, now) = (self.journal.clock, Some(self.journal.clock.now()));
+        let is_writing = |client: &Client| client.closed.is_none() && !client.is_reader();
+        self.wait(is_writing, |events| records::last_progress(events, clock) >= now)
     }
 
     /// Gives each client with a [`steady_role`] the time for another record. The judge reports those that never get one.
@@ -209,7 +220,7 @@ impl<'a> Applications<'a> {
     fn history_of(&self, chosen: impl Fn(&Client) -> bool) -> Day {
         let empty = |(name, content, deleted): &(String, Content, Duration)| judge::Topic {
             is_table: *content == Content::Table,
-            transaction_timeout: if *content == Content::Transactions {
+            transaction_timeout: if matches!(content, Content::Transactions | Content::Attempts) {
                 TRANSACTION_TIMEOUT
             } else {
                 Duration::ZERO
@@ -227,7 +238,8 @@ impl<'a> Applications<'a> {
         let mut topics: Vec<judge::Topic> = self.topics.iter().map(empty).collect();
         for client in self.clients.iter().filter(|client| chosen(client)) {
             let (events, clock) = (self.events(client), self.journal.clock);
-            let (name, errors) = (client.spec.client.clone(), records::errors(&events, clock));
+            let (name, errors) =
+                (client.spec.client.clone(), records::errors(self.topics[client.topic].1, &events, clock));
             if client.is_reader() {
                 topics[client.topic].readers.push(judge::Reader {
                     name,
@@ -244,6 +256,7 @@ impl<'a> Applications<'a> {
                 topics[client.topic].writers.push(judge::Writer {
                     name,
                     is_idempotent: self.options.idempotent
+                        || client.spec.mode == Mode::Transact
                         || matches!(
                             client.library,
                             ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use crate::clients::{DriverSpec, Event, java};
-use crate::kafka::{VERSION, install::LINES};
+use crate::kafka::install::LINES;
 use crate::process::{Process, wait_for};
 
 const SOURCE: (&str, &str) = ("Day.java", include_str!("../../../clients/java/day/Day.java"));
@@ -35,7 +35,7 @@ struct Line {
 
 impl Jvm {
     pub(super) fn start(dir: &Path) -> Result<Self, String> {
-        let mut command = java::program(java::CLIENTS, VERSION, "Day", &[SOURCE, LINES])?.command();
+        let mut command = java::with_tokens("Day", &[SOURCE, LINES])?.command();
         let log = File::create(dir.join("java.log")).map_err(|e| format!("java.log: {e}"))?;
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         let mut process = Process::spawn("Java clients", &mut command)?;

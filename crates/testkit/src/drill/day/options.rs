@@ -21,6 +21,11 @@ cargo xtask drill day [options]
                           fleet    plain with three instances on etcd, behind a load balancer
                           peers    fleet with peer_listen, behind HAProxy, on an etcd of three members
                           copy     plain with replication: asynchronous; nobody creates topics on a standby
+                          flat     mesh without standbys and without one log
+                          old      the first chain runs Kafka 3.9
+                          tokens   secure with short tokens, and a new login every 10 s on both legs; java, librdkafka and franz
+                          dealt    fleet whose slots are dealt to the instances
+                          clocks   fleet with clocks 5 s ahead and behind
                           control  one cluster without Pointsman
   --set 'KEY: VALUE'    adds or replaces a key of the virtual cluster; may be repeated
   --seeds N,M           a day for each, default 1. The seed chooses the order of the events
@@ -31,10 +36,23 @@ cargo xtask drill day [options]
   --events A,B          these events, in this order: switch, lose, return, restart, crash, takeover, reset, delete, create, grow;
                         in a mesh: switch-b, lose-b, migrate; in a fleet: kill-leader, pause-instance, lose-etcd, and only
                         here: roll (a rolling restart), etcd (clients must work without it). switch:20 repeats an event
+                        No seed draws these either:
+                          seek                 further consumers of each library are reset to an offset, to a time and forwards
+                          evacuate             with flat: all topics leave the first cluster
+                          crash-blank          a single instance crashes, and loses its state file
+                          crash-stale          it gets the file from the start of the day
+                          kill-member          with peers: one member of etcd is killed
+                          kill-instance        in a fleet: producers must work before the instance is back
+                          busy, slow-broker    all cores are busy, or a broker runs a fifth of the time. No chain may move
+                          idle                 a single instance closes no connection, and fails no login or request
+                          switch+FAULT         the fault strikes during the command: restart, crash, crash-blank, crash-stale,
+                                               kill-leader, kill-member, kill-instance, pause-instance or lose-etcd
+                          migrate+crash, reset+crash
   --world               with copy and without mesh, adds changes on the clusters to the seeded events. --events takes them too:
                         direct-writer, short-default, trim-copy, delete-copy, quota, and return-cut (a return with cut files)
-  --outage SECONDS      how long the event etcd stops all members, default 20
+  --outage SECONDS      how long the events etcd, busy, slow-broker and idle last, default 20
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs. Java always runs
+  --transactions A,B    of java, java-3.9, librdkafka, franz: each has a transactional producer and a group on one topic, which migrates
   --rate N              records per second of each producer, default 5
   --brokers N           in each cluster, default 1
   --patience SECONDS    how long a command or a client may take to succeed, default 90
@@ -42,10 +60,14 @@ cargo xtask drill day [options]
   --latest              the groups of all libraries have auto.offset.reset=latest instead of earliest
   --exact               every finding fails the day, also a record that is read again; for planned events
   --ready               each outage and switch waits until pointsman readiness is green, and fails if it never is
+  --without A,B         of gate, generation: builds a Pointsman without the order guard, or without terms in producer ids
   --keep                keep the logs of a day that passes too
   --binary PATH         the Pointsman to test, default: build it";
 
 const LIBRARIES: [ClientKind; 7] = [Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
+const TRANSACTIONAL: [ClientKind; 4] = [Java, ClientKind::Java39, Librdkafka, Franz];
+/// They log in again on an open connection.
+const REAUTHENTICATING: [ClientKind; 3] = [Java, Librdkafka, Franz];
 /// The time for one event of every kind.
 const ROUND: Duration = Duration::from_secs(90);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -62,6 +84,8 @@ pub struct Options {
     pub(super) rebalance_delay: Duration,
     pub(super) events: Option<Vec<Event>>,
     pub(super) libraries: Vec<ClientKind>,
+    pub(super) transactional: Vec<ClientKind>,
+    pub(super) without: Option<String>,
     pub(super) rate: u32,
     pub(super) brokers: usize,
     pub(super) patience: Duration,
@@ -87,6 +111,8 @@ impl Options {
             rebalance_delay: Duration::ZERO,
             events: None,
             libraries: LIBRARIES.to_vec(),
+            transactional: Vec::new(),
+            without: None,
             rate: 5,
             brokers: 1,
             patience: Duration::from_secs(90),
@@ -111,6 +137,8 @@ impl Options {
                 "--rebalance-delay" => options.rebalance_delay = seconds(name, value()?)?,
                 "--events" => options.events = Some(events(name, value()?)?),
                 "--clients" => options.libraries = libraries(value()?)?,
+                "--transactions" => options.transactional = transactional(value()?)?,
+                "--without" => options.without = Some(mechanisms(value()?)?),
                 "--rate" => {
                     options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?;
                 }
@@ -126,22 +154,36 @@ impl Options {
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
         }
-        if let Some(events) = &options.events {
-            options.setups.iter().try_for_each(|setup| plan::check(setup, events))?;
+        options.length = length.unwrap_or(if options.endurance { HOUR } else { ROUND });
+        options.check().map(|()| options)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if let Some(events) = &self.events {
+            self.setups.iter().try_for_each(|setup| plan::check(setup, events))?;
         }
-        if options.world && (options.endurance || options.events.is_some()) {
+        if self.world && (self.endurance || self.events.is_some()) {
             return Err("--world adds to the seeded events of one day: name its events in --events instead"
                 .to_owned());
         }
-        if options.world && !options.setups.iter().all(|setup| Event::ReturnCut.applies_to(setup)) {
+        if self.world && !self.setups.iter().all(|setup| Event::ReturnCut.applies_to(setup)) {
             return Err("--world needs a set-up with copy and without mesh".to_owned());
         }
-        if options.endurance {
-            let events = options.events.as_deref().unwrap_or_default();
-            options.setups.iter().try_for_each(|setup| super::endurance::check(setup, events))?;
+        if self.endurance {
+            let events = self.events.as_deref().unwrap_or_default();
+            self.setups.iter().try_for_each(|setup| super::endurance::check(setup, events))?;
         }
-        options.length = length.unwrap_or(if options.endurance { HOUR } else { ROUND });
-        Ok(options)
+        if self.setups.iter().any(|setup| setup.has_tokens)
+            && !self.libraries.iter().all(|library| REAUTHENTICATING.contains(library))
+        {
+            return Err("the set-up tokens needs --clients of java, librdkafka and franz".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Whether an event tests the probes, so that they need their default timeout.
+    pub(super) fn tests_probes(&self) -> bool {
+        self.events.iter().flatten().any(|event| matches!(event, Event::Busy | Event::SlowBroker))
     }
 
     pub(super) fn plan(&self, setup: &Setup, seed: u64) -> Vec<Event> {
@@ -188,6 +230,21 @@ fn libraries(text: &str) -> Result<Vec<ClientKind>, String> {
     }
 }
 
+fn transactional(text: &str) -> Result<Vec<ClientKind>, String> {
+    let named = clients(text)?;
+    match named.iter().find(|kind| !TRANSACTIONAL.contains(kind)) {
+        Some(other) => Err(format!("--transactions: the driver of {} has no transactions", other.name())),
+        None => Ok(TRANSACTIONAL.into_iter().filter(|kind| named.contains(kind)).collect()),
+    }
+}
+
+fn mechanisms(text: &str) -> Result<String, String> {
+    match text.split(',').find(|word| !["gate", "generation"].contains(word)) {
+        Some(other) => Err(format!("--without: expected gate or generation, got {other:?}")),
+        None => Ok(text.to_owned()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -210,6 +267,12 @@ mod tests {
             ("--endurance --setup control", "measures Pointsman"),
             ("--world", "needs a set-up with copy"),
             ("--setup copy --events direct-writer", "event 1, direct-writer,"),
+            ("--events switch+kill-leader", "plain has no event switch+kill-leader"),
+            ("--setup flat --events switch", "flat has no event switch"),
+            ("--setup flat --events evacuate,migrate", "event 2, migrate,"),
+            ("--setup tokens", "needs --clients"),
+            ("--transactions sarama", "has no transactions"),
+            ("--without order", "expected gate"),
             ("--set slots", "KEY: VALUE"),
             ("--rate", "needs a value"),
         ] {

@@ -32,6 +32,24 @@ pub(super) enum Event {
     /// The lost cluster returns without the tails of its files.
     ReturnCut,
     World(Change),
+    /// Further consumers of each library are reset to exact targets.
+    Seek,
+    /// All topics leave the first chain.
+    Evacuate,
+    /// A crash that removes the state file.
+    CrashBlank,
+    /// A crash that restores the state file from the start of the day.
+    CrashStale,
+    /// SIGKILL and a start of one member of etcd.
+    KillMember,
+    /// An instance stays down until all producers have gone on.
+    KillInstance,
+    Busy,
+    SlowBroker,
+    /// Nothing happens, so no connection may end.
+    Idle,
+    /// A command, and the fault that strikes while it runs.
+    During(&'static Self, &'static Self),
 }
 
 /// What happens to a running cluster, past Pointsman.
@@ -50,7 +68,7 @@ pub(super) enum Change {
 }
 
 /// Each event with its name, and how often a round has it. Each loss brings its own return.
-const EVENTS: [(Event, &str, usize); 24] = [
+const EVENTS: [(Event, &str, usize); 44] = [
     (Event::Switch(0), "switch", 2),
     (Event::Switch(1), "switch-b", 1),
     (Event::Lose(0), "lose", 1),
@@ -75,17 +93,38 @@ const EVENTS: [(Event, &str, usize); 24] = [
     (Event::World(Change::TrimCopy), "trim-copy", 0),
     (Event::World(Change::DeleteCopy), "delete-copy", 0),
     (Event::World(Change::Quota), "quota", 0),
+    (Event::Seek, "seek", 0),
+    (Event::Evacuate, "evacuate", 0),
+    (Event::CrashBlank, "crash-blank", 0),
+    (Event::CrashStale, "crash-stale", 0),
+    (Event::KillMember, "kill-member", 0),
+    (Event::KillInstance, "kill-instance", 0),
+    (Event::Busy, "busy", 0),
+    (Event::SlowBroker, "slow-broker", 0),
+    (Event::Idle, "idle", 0),
+    (Event::During(&Event::Switch(0), &Event::Restart), "switch+restart", 0),
+    (Event::During(&Event::Switch(0), &Event::Crash), "switch+crash", 0),
+    (Event::During(&Event::Switch(0), &Event::CrashBlank), "switch+crash-blank", 0),
+    (Event::During(&Event::Switch(0), &Event::CrashStale), "switch+crash-stale", 0),
+    (Event::During(&Event::Switch(0), &Event::KillLeader), "switch+kill-leader", 0),
+    (Event::During(&Event::Switch(0), &Event::KillMember), "switch+kill-member", 0),
+    (Event::During(&Event::Switch(0), &Event::KillInstance), "switch+kill-instance", 0),
+    (Event::During(&Event::Switch(0), &Event::PauseInstance), "switch+pause-instance", 0),
+    (Event::During(&Event::Switch(0), &Event::LoseEtcd), "switch+lose-etcd", 0),
+    (Event::During(&Event::Migrate, &Event::Crash), "migrate+crash", 0),
+    (Event::During(&Event::Reset, &Event::Crash), "reset+crash", 0),
 ];
 
 #[derive(Clone, Copy, Default)]
 struct State {
     is_lost: bool,
     is_deleted: bool,
+    is_evacuated: bool,
     /// Both clusters of the first chain have been active.
     has_moved: bool,
 }
 
-/// Each round has every event that the set-up allows, except `roll`, `etcd` and those of the [world](with_world).
+/// Each round has every event that the set-up allows, as often as [`EVENTS`] says.
 pub(super) fn seeded(setup: &Setup, seed: u64, rounds: u64) -> Vec<Event> {
     let (mut rng, mut state, mut plan) = (Rng::new(seed), State::default(), Vec::new());
     for _ in 0..rounds {
@@ -130,7 +169,7 @@ pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
         state = state.after(*event).ok_or_else(|| {
             format!(
                 "--events: event {number}, {name}, is not possible there. Between lose and return only Pointsman and etcd \
-                 can fail or restart, delete and create take turns, and direct-writer needs an earlier switch"
+                 can fail or restart, delete and create take turns, nothing migrates after evacuate, and direct-writer needs an earlier switch"
             )
         })?;
     }
@@ -143,6 +182,7 @@ impl State {
         match event {
             Event::Restart | Event::Crash | Event::Takeover | Event::Roll => Some(self),
             Event::KillLeader | Event::PauseInstance | Event::LoseEtcd => Some(self),
+            Event::KillMember | Event::KillInstance => Some(self),
             Event::Return | Event::ReturnCut => self.is_lost.then_some(Self { is_lost: false, ..self }),
             _ if self.is_lost => None,
             Event::Lose(_) => Some(Self { is_lost: true, ..self }),
@@ -151,7 +191,12 @@ impl State {
             Event::Grow => (!self.is_deleted).then_some(self),
             Event::Switch(0) => Some(Self { has_moved: true, ..self }),
             Event::World(change) => (self.has_moved || change != Change::DirectWriter).then_some(self),
+            Event::During(command, _) => self.after(*command),
+            Event::Migrate | Event::Evacuate if self.is_evacuated => None,
+            Event::Evacuate => Some(Self { is_evacuated: true, ..self }),
             Event::Switch(_) | Event::Migrate | Event::Reset | Event::StopEtcd => Some(self),
+            Event::CrashBlank | Event::CrashStale | Event::Seek => Some(self),
+            Event::Busy | Event::SlowBroker | Event::Idle => Some(self),
         }
     }
 }
@@ -171,18 +216,47 @@ impl Event {
     }
 
     pub(super) fn ends_process(self) -> bool {
-        matches!(self, Self::Restart | Self::Crash | Self::Takeover | Self::KillLeader | Self::Roll)
+        match self {
+            Self::During(_, fault) => fault.ends_process(),
+            Self::Restart
+            | Self::Crash
+            | Self::CrashBlank
+            | Self::CrashStale
+            | Self::Takeover
+            | Self::KillLeader
+            | Self::KillInstance
+            | Self::Roll => true,
+            _ => false,
+        }
     }
 
     pub(super) fn applies_to(self, setup: &Setup) -> bool {
         match self {
+            Self::During(command, fault) => command.applies_to(setup) && fault.applies_to(setup),
+            Self::Switch(_) | Self::Lose(_) | Self::Return if setup.is_flat => false,
+            Self::Evacuate => setup.is_flat,
+            // Without one log, a state from before a migration is refused.
+            Self::CrashStale if setup.is_flat => false,
+            Self::CrashBlank | Self::CrashStale | Self::Idle => !setup.is_control && !setup.is_fleet,
+            // The log is read without a login.
+            Self::Seek => !setup.is_control && !setup.is_secure,
+            Self::KillMember => setup.has_peers,
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
-            Self::Switch(0) | Self::Restart | Self::Crash | Self::Takeover | Self::Reset => !setup.is_control,
+            Self::Switch(0)
+            | Self::Restart
+            | Self::Crash
+            | Self::Takeover
+            | Self::Reset
+            | Self::Busy
+            | Self::SlowBroker => !setup.is_control,
             Self::Switch(_) | Self::Lose(_) | Self::Migrate => setup.is_mesh,
             Self::ReturnCut | Self::World(_) => setup.is_replicated && !setup.is_mesh,
-            Self::KillLeader | Self::PauseInstance | Self::LoseEtcd | Self::Roll | Self::StopEtcd => {
-                setup.is_fleet
-            }
+            Self::KillLeader
+            | Self::KillInstance
+            | Self::PauseInstance
+            | Self::LoseEtcd
+            | Self::Roll
+            | Self::StopEtcd => setup.is_fleet,
         }
     }
 }

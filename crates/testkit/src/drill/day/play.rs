@@ -1,7 +1,10 @@
 //! The course of a day: which clients run, and what each event does.
 
+mod calm;
 mod evidence;
+mod faults;
 mod rounds;
+mod seek;
 mod world;
 
 use std::collections::BTreeMap;
@@ -17,8 +20,7 @@ use super::records::Content;
 use super::setup::Setup;
 use super::stage::{SEASONAL, Stage};
 use crate::clients::ClientKind::{self, Franz, Java, Librdkafka};
-use crate::clients::{DriverSpec, Mode, Reset, install};
-use crate::drill::pingpong::idempotent;
+use crate::clients::{DriverSpec, Mode, Reset, idempotent, install};
 use crate::etcd::Etcd;
 use crate::fleet::Instance;
 use crate::judge::{Loss, promises};
@@ -27,6 +29,8 @@ use crate::rng::Rng;
 
 /// Java's topic of [`orders`]. It also has the readers that start late.
 const ORDERS: &str = "orders-java";
+/// The topic of `--transactions`.
+const LEDGER: &str = "orders-ledger";
 const PAYMENTS: &str = "payments";
 pub(super) const PRICES: &str = "prices";
 const PARTITIONS: u32 = 2;
@@ -55,6 +59,10 @@ pub(super) struct Play<'a> {
     /// Whether both chains have records of the orders.
     has_migrated: bool,
     seasonal_partitions: u32,
+    /// The fault that strikes during the next command.
+    pending_fault: Option<Event>,
+    /// The state file at the start of the day.
+    first_state: Option<Vec<u8>>,
 }
 
 /// A cluster that is down.
@@ -79,7 +87,11 @@ enum Role {
 
 impl<'a> Play<'a> {
     pub(super) fn new(options: &'a Options, setup: &'a Setup, journal: &'a Journal) -> Result<Self, String> {
-        options.libraries.iter().try_for_each(|library| install(*library).map(drop))?;
+        options
+            .libraries
+            .iter()
+            .chain(&options.transactional)
+            .try_for_each(|library| install(*library).map(drop))?;
         let (applications, stage) =
             (Applications::new(options, journal)?, Stage::spawn(options, setup, journal)?);
         Ok(Self {
@@ -94,6 +106,8 @@ impl<'a> Play<'a> {
             orders_chain: 0,
             has_migrated: false,
             seasonal_partitions: PARTITIONS,
+            pending_fault: None,
+            first_state: None,
         })
     }
 
@@ -127,7 +141,7 @@ impl<'a> Play<'a> {
             let topic = orders(library);
             self.applications.add_topic(&topic, Content::Keyed);
             self.start(library, &topic, &[Role::Producer, Role::Group])?;
-            if matches!(library, Java | Librdkafka | Franz) {
+            if matches!(library, Java | Librdkafka | Franz) && !self.setup.is_old {
                 self.start(library, &topic, &[Role::Kip848])?;
             }
         }
@@ -140,7 +154,26 @@ impl<'a> Play<'a> {
             self.applications.add_topic(topic, content);
             self.start(Java, topic, &[Role::Producer, reader])?;
         }
-        self.applications.wait_started()
+        self.start_ledger()?;
+        self.applications.wait_started()?;
+        self.first_state = std::fs::read(self.stage.state_file()).ok();
+        Ok(())
+    }
+
+    fn start_ledger(&mut self) -> Result<(), String> {
+        self.applications.add_topic(LEDGER, Content::Attempts);
+        for &library in &self.options.transactional {
+            let prefix = format!("{PAYMENTS}.{}", library.name());
+            for (name, mode) in [
+                (Role::Producer.name(&prefix, self.round), Mode::Produce),
+                (Role::Group.name(&prefix, 0), Mode::Consume),
+            ] {
+                let spec =
+                    DriverSpec { client: name.clone(), group: name, ..self.spec(library, mode, LEDGER) };
+                self.applications.start(library, spec)?;
+            }
+        }
+        Ok(())
     }
 
     fn play(&mut self, events: &[Event], rng: &mut Rng) -> Result<(), String> {
@@ -165,6 +198,9 @@ impl<'a> Play<'a> {
         self.start(Java, ORDERS, &[Role::Assign])?;
         self.start(Java, PAYMENTS, &[Role::Assign])?;
         self.start(Java, PRICES, &[Role::Assign])?;
+        if !self.options.transactional.is_empty() {
+            self.start(Java, LEDGER, &[Role::Assign])?;
+        }
         self.applications.close(|_| true)?;
         self.stage.wait_serving().and(following)?;
         self.observe_until_ready()?;
@@ -176,7 +212,7 @@ impl<'a> Play<'a> {
         match event {
             Event::Switch(chain) => {
                 let standby = self.stage.chains[chain][1 - self.stage.active(chain)?].name();
-                self.stage.command(&format!("switch --to {standby}"))
+                self.command(&format!("switch --to {standby}"))
             }
             Event::Lose(chain) => self.lose(chain),
             Event::Return => {
@@ -193,11 +229,11 @@ impl<'a> Play<'a> {
             Event::Migrate => {
                 (self.orders_chain, self.has_migrated) = (1 - self.orders_chain, true);
                 let to = self.stage.chains[self.orders_chain][0].name();
-                self.stage.command(&format!("migrate {} --to {to} --create", self.all_orders().join(" ")))
+                self.command(&format!("migrate {} --to {to} --create", self.all_orders().join(" ")))
             }
             Event::Reset => {
                 let (group, now) = (Role::Rewound.name(ORDERS, 0), self.journal.clock.now());
-                self.stage.command(&format!("reset-offsets {group} --topic {ORDERS} --to earliest"))?;
+                self.command(&format!("reset-offsets {group} --topic {ORDERS} --to earliest"))?;
                 self.applications.mark_rewound(&group, now);
                 Ok(())
             }
@@ -224,6 +260,21 @@ impl<'a> Play<'a> {
                 self.instance().process.resume();
                 Ok(())
             }
+            Event::Seek => self.seek(),
+            Event::Evacuate => self.evacuate(),
+            Event::CrashBlank => self.crash_with_state(None),
+            Event::CrashStale => {
+                self.crash_with_state(Some(self.first_state.clone().ok_or("no state file")?))
+            }
+            Event::KillMember => self.kill_member(),
+            Event::KillInstance => self.kill_instance(),
+            Event::Busy => self.without_move(|_, end| calm::occupy_cores(end)),
+            Event::SlowBroker => self.without_move(Self::slow_broker),
+            Event::Idle => self.idle(),
+            Event::During(command, fault) => {
+                self.pending_fault = Some(*fault);
+                self.perform(*command)
+            }
             Event::Roll => self.roll(),
             Event::StopEtcd => self.stop_etcd(),
             Event::LoseEtcd => {
@@ -231,6 +282,23 @@ impl<'a> Play<'a> {
                 sleep(FLEET_FAULT);
                 Etcd::restart_all(&mut self.stage.etcd)
             }
+        }
+    }
+
+    /// No topic may grow on the first cluster afterwards.
+    fn evacuate(&mut self) -> Result<(), String> {
+        (self.orders_chain, self.has_migrated) = (1, true);
+        let (from, to) = (&self.stage.chains[0][0], &self.stage.chains[1][0]);
+        self.stage.command(&format!("evacuate {} --to {} --create --copy", from.name(), to.name()))?;
+        let admin = self.stage.kafka.admin()?;
+        let topics = [self.all_orders(), vec![PAYMENTS.to_owned(), PRICES.to_owned()]].concat();
+        let ends = || -> Result<Vec<Vec<u64>>, String> {
+            self.applications.wait_written()?;
+            topics.iter().map(|topic| admin.end_offsets(&from.bootstrap(), topic)).collect()
+        };
+        match (ends()?, ends()?) {
+            (before, after) if before == after => Ok(()),
+            grown => Err(format!("{} still gets records: {topics:?} end at {grown:?}", from.name())),
         }
     }
 
@@ -380,7 +448,8 @@ impl<'a> Play<'a> {
     }
 
     fn all_orders(&self) -> Vec<String> {
-        self.options.libraries.iter().copied().map(orders).collect()
+        let ledger = self.options.transactional.first().map(|_| LEDGER.to_owned());
+        self.options.libraries.iter().copied().map(orders).chain(ledger).collect()
     }
 }
 

@@ -20,9 +20,14 @@ pub(super) enum Content {
     Keyed,
     Transactions,
     Table,
+    /// Transactions of the drivers: a record for each partition, and another attempt after an abort.
+    Attempts,
 }
 
 pub(super) fn writes(spec: &DriverSpec, content: Content, events: &[Event], clock: Clock) -> Vec<Write> {
+    if content == Content::Attempts {
+        return attempts(spec, events, clock);
+    }
     let known = outcomes(events, clock);
     let end = known.keys().next_back().unwrap_or(&0) + u64::from(spec.rate) * UNACKNOWLEDGED.as_secs();
     let is_table = content == Content::Table;
@@ -45,6 +50,32 @@ pub(super) fn writes(spec: &DriverSpec, content: Content, events: &[Event], cloc
     (0..end).zip(KEY_LEADS.iter().cycle()).map(write).collect()
 }
 
+fn attempts(spec: &DriverSpec, events: &[Event], clock: Clock) -> Vec<Write> {
+    let (mut writes, mut sent) = (Vec::new(), Duration::ZERO);
+    for event in events {
+        let Event::Txn { t, n, a, end } = *event else { continue };
+        writes.extend((0..spec.partitions).map(|partition| Write {
+            id: format!("{}-{n}-{a}-{partition}", spec.client),
+            key: format!("{}-{partition}", spec.client),
+            partition,
+            transaction: Some(a),
+            sent,
+            outcome: outcome(end, clock.at(t)),
+            ..Write::default()
+        }));
+        sent = clock.at(t);
+    }
+    writes
+}
+
+fn outcome(end: TxnEnd, at: Duration) -> Outcome {
+    match end {
+        TxnEnd::Committed => Outcome::Acknowledged(at),
+        TxnEnd::Aborted => Outcome::Aborted,
+        TxnEnd::Unknown => Outcome::Unknown,
+    }
+}
+
 /// The partition, the outcome and the time of sending of records, by their numbers. Transactions count for partition 0, which every reader has.
 fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome, Duration)> {
     let (mut known, mut last_end) = (BTreeMap::new(), Duration::ZERO);
@@ -54,11 +85,7 @@ fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome, Dura
                 known.insert(seq, (p, Outcome::Acknowledged(clock.at(t)), clock.at(sent.unwrap_or(t))));
             }
             Event::Txn { t, n, end, .. } => {
-                let outcome = match end {
-                    TxnEnd::Committed => Outcome::Acknowledged(clock.at(t)),
-                    TxnEnd::Aborted => Outcome::Aborted,
-                    TxnEnd::Unknown => Outcome::Unknown,
-                };
+                let outcome = outcome(end, clock.at(t));
                 known.extend(
                     (0..TRANSACTION_RECORDS).map(|i| (n * TRANSACTION_RECORDS + i, (0, outcome, last_end))),
                 );
@@ -80,10 +107,14 @@ pub(super) fn reads(events: &[Event], clock: Clock) -> Vec<Read> {
     events.iter().filter_map(read).collect()
 }
 
-pub(super) fn errors(events: &[Event], clock: Clock) -> Vec<Error> {
+pub(super) fn errors(content: Content, events: &[Event], clock: Clock) -> Vec<Error> {
     let error = |event: &Event| match event {
         Event::Err { t, fatal, msg } => {
             Some(Error { at: clock.at(*t), is_fatal: *fatal, message: msg.clone() })
+        }
+        // These drivers never abort by choice.
+        Event::Txn { t, a, end: TxnEnd::Aborted, .. } if content == Content::Attempts => {
+            Some(Error { at: clock.at(*t), is_fatal: false, message: format!("attempt {a} was aborted") })
         }
         _ => None,
     };

@@ -16,14 +16,30 @@ pub(in crate::drill) struct Setup {
     /// The fleet has `peer_listen`, HAProxy and an etcd of three members.
     pub(in crate::drill) has_peers: bool,
     pub(in crate::drill) is_replicated: bool,
+    /// Each chain of the mesh is one cluster, without one log.
+    pub(super) is_flat: bool,
+    /// The first chain runs Kafka 3.9, which has no KIP-848.
+    pub(super) is_old: bool,
+    /// Both legs log in with short tokens, and again on their open connections (KIP-368).
+    pub(super) has_tokens: bool,
+    /// The slots are dealt to the instances. Clients only bootstrap through the load balancer.
+    pub(super) is_dealt: bool,
+    pub(super) has_wrong_clocks: bool,
 }
 
 impl Setup {
+    /// Whether it has a feature that the drill `peers` lacks.
+    pub(in crate::drill) fn is_only_for_days(&self) -> bool {
+        [self.is_control, self.is_secure, self.is_flat, self.is_old, self.is_dealt, self.has_wrong_clocks]
+            .contains(&true)
+    }
+
     /// The clusters of each chain. A chain has the name of its first cluster.
     pub(in crate::drill) fn chains(&self) -> &'static [&'static [&'static str]] {
         match (self.is_control, self.is_mesh) {
             (true, _) => &[&["a1"]],
             (false, false) => &[&["a1", "a2"]],
+            (false, true) if self.is_flat => &[&["a1"], &["b1"]],
             (false, true) => &[&["a1", "a2"], &["b1", "b2"]],
         }
     }
@@ -44,12 +60,20 @@ impl FromStr for Setup {
                 "fleet" => setup.is_fleet = true,
                 "peers" => (setup.is_fleet, setup.has_peers) = (true, true),
                 "copy" => setup.is_replicated = true,
+                "flat" => (setup.is_mesh, setup.is_flat) = (true, true),
+                "old" => setup.is_old = true,
+                "tokens" => (setup.is_secure, setup.has_tokens) = (true, true),
+                "dealt" => (setup.is_fleet, setup.is_dealt) = (true, true),
+                "clocks" => (setup.is_fleet, setup.has_wrong_clocks) = (true, true),
                 _ => {
                     return Err(
-                        "expected control, or any of plain, secure, rights, mesh, fleet, peers and copy joined with +",
+                        "expected control, or any of plain, secure, rights, tokens, mesh, flat, fleet, peers, dealt, clocks, old and copy joined with +",
                     );
                 }
             }
+        }
+        if setup.is_flat && setup.is_replicated {
+            return Err("flat has no standby for copy");
         }
         Ok(setup)
     }

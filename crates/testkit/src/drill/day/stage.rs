@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -14,8 +15,8 @@ use super::setup::Setup;
 use crate::clients::ClientKind;
 use crate::drill::copies::Copies;
 use crate::etcd::Etcd;
-use crate::fleet::{self, Balancer, Instance};
-use crate::kafka::{Cluster, ClusterSpec, Kafka, free_ports};
+use crate::fleet::{self, Balancer, Instance, clocks};
+use crate::kafka::{Cluster, ClusterSpec, Kafka, Release, free_ports};
 use crate::security::{AUTHORIZER, Credentials, Files, Mechanism, Method, grant_rights};
 use crate::{build, cache, process, tools};
 
@@ -27,6 +28,10 @@ const INSTANCES: u8 = 3;
 const UNDECIDED: Duration = Duration::from_secs(90);
 const SCRAM: Method = Method::sasl_ssl(Mechanism::Scram512);
 const PLAIN: Method = Method::sasl_ssl(Mechanism::Plain);
+const TOKEN: Method = Method::sasl_ssl(Mechanism::OAuthBearer);
+/// With `tokens`: how long one is valid, and how long a login lasts.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(30);
+const REAUTH_MS: &str = "10000";
 const FREQUENT_CLEANING: (&str, &str) = ("log.cleaner.backoff.ms", "5000");
 const FREQUENT_RETENTION: (&str, &str) = ("log.retention.check.interval.ms", "1000");
 /// Without `--endurance`: a killed broker may register again sooner. With many commits it would then still be loading its groups for its former
@@ -50,7 +55,8 @@ pub(super) struct Stage<'a> {
     journal: &'a Journal,
     binary: PathBuf,
     ports: Vec<u16>,
-    files: Option<Files>,
+    files: Option<Arc<Files>>,
+    pub(super) kafka: Kafka,
     balancer: Option<Balancer>,
     haproxy: Option<process::Process>,
     /// Empty in the control.
@@ -69,27 +75,35 @@ impl<'a> Stage<'a> {
         journal: &'a Journal,
     ) -> Result<Self, String> {
         let binary = match &options.binary {
+            None if options.without.is_some() => build::broken()?,
             None if !setup.is_control => build::pointsman()?,
             given => given.clone().unwrap_or_default(),
         };
         let kafka = Kafka::install()?;
-        let files = setup.is_secure.then(|| Files::make(&binary, &journal.dir.join("files"))).transpose()?;
+        let files = setup
+            .is_secure
+            .then(|| Files::make(&binary, &journal.dir.join("files")))
+            .transpose()?
+            .map(Arc::new);
+        files.iter().filter(|_| setup.has_tokens).try_for_each(renew_tokens)?;
+        let old = setup.is_old.then(|| kafka.release(Release::V39)).transpose()?;
         let properties = if options.endurance { LASTING_DELETIONS } else { QUICK_RETURNS };
         let spawn = |name: &&str| {
             let properties = properties
                 .into_iter()
                 .chain([FREQUENT_CLEANING])
                 .chain(AUTHORIZER.into_iter().filter(|_| setup.has_authorizer))
+                .chain(setup.has_tokens.then_some(("connections.max.reauth.ms", REAUTH_MS)))
                 .chain(options.has_world().then_some(FREQUENT_RETENTION));
             let mut spec = ClusterSpec {
                 properties: properties.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
-                methods: files.iter().map(|_| method(name)).collect(),
-                guard: files.as_ref().map(Files::guard),
+                methods: files.iter().map(|_| method(setup, name)).collect(),
+                guard: files.as_deref().map(Files::guard),
                 ..ClusterSpec::new(name, options.brokers)
             };
             let delay = options.rebalance_delay.as_millis().to_string();
             spec.properties.push(("group.initial.rebalance.delay.ms".to_owned(), delay));
-            Cluster::spawn(&kafka, spec)
+            Cluster::spawn(old.as_ref().filter(|_| setup.chains()[0].contains(name)).unwrap_or(&kafka), spec)
         };
         let chains =
             setup.chains().iter().map(|names| names.iter().map(spawn).collect()).collect::<Result<_, _>>()?;
@@ -101,6 +115,7 @@ impl<'a> Stage<'a> {
             binary,
             ports,
             files,
+            kafka,
             balancer: None,
             haproxy: None,
             instances,
@@ -132,11 +147,24 @@ impl<'a> Stage<'a> {
                 .flatten()
                 .try_for_each(|cluster| grant_rights(&self.binary, &config, cluster))?;
         }
-        for host in hosts {
+        for (number, host) in (0..).zip(hosts) {
             let (admin, config) = (SocketAddr::from((host, port)), self.config(host, port));
-            self.instances.push(Instance::start(&self.binary, &self.journal.dir, admin, &config)?);
+            let mut environment =
+                if self.setup.has_wrong_clocks { clocks::wrong_clock(number)? } else { Vec::new() };
+            environment.extend(self.options.without.iter().map(|off| ("POINTSMAN_BROKEN", off.into())));
+            self.instances.push(Instance::start_in(
+                environment,
+                &self.binary,
+                &self.journal.dir,
+                admin,
+                &config,
+            )?);
         }
         self.wait_serving().and_then(|()| self.wait_complete())?;
+        self.instances
+            .iter()
+            .filter(|_| self.setup.has_wrong_clocks)
+            .try_for_each(clocks::check_wrong_clock)?;
         if self.setup.has_peers {
             self.haproxy = Some(fleet::haproxy(&self.journal.dir, &self.ports, INSTANCES, port)?);
         } else if self.setup.is_fleet {
@@ -156,27 +184,33 @@ impl<'a> Stage<'a> {
     pub(super) fn credentials(&self, library: ClientKind) -> Option<Credentials> {
         // sarama's driver has no SCRAM, and the many Java clients would hash the password for each connection.
         let is_plain = matches!(library, ClientKind::Sarama | ClientKind::Java);
-        self.files.as_ref()?.credentials(if is_plain { PLAIN } else { SCRAM })
+        let password = if is_plain { PLAIN } else { SCRAM };
+        self.files.as_ref()?.credentials(if self.setup.has_tokens { TOKEN } else { password })
+    }
+
+    pub(super) fn state_file(&self) -> PathBuf {
+        self.journal.dir.join("state.json")
+    }
+
+    /// A command of Pointsman for the instance with this index.
+    pub(super) fn command_at(&self, instance: usize, line: &str) -> Command {
+        let mut command = Command::new(&self.binary);
+        command.args(line.split(' ')).arg("--admin").arg(self.instances[instance].admin.to_string());
+        command
     }
 
     /// Runs a command of Pointsman, and repeats it as an operator does. The time line gets each different refusal.
     pub(super) fn command(&self, line: &str) -> Result<(), String> {
-        let admin = self.instances[self.chosen].admin.to_string();
         let mut last = String::new();
-        poll(self.options.patience, || {
-            match process::run(
-                line,
-                Command::new(&self.binary).args(line.split(' ')).args(["--admin", &admin]),
-            ) {
-                Err(why) if !why.contains("is active already") => {
-                    if why != last {
-                        self.journal.note(&why.replace('\n', " "));
-                        last.clone_from(&why);
-                    }
-                    Err(why)
+        poll(self.options.patience, || match process::run(line, &mut self.command_at(self.chosen, line)) {
+            Err(why) if !why.contains("is active already") => {
+                if why != last {
+                    self.journal.note(&why.replace('\n', " "));
+                    last.clone_from(&why);
                 }
-                _ => Ok(()),
+                Err(why)
             }
+            _ => Ok(()),
         })
     }
 
@@ -257,6 +291,11 @@ impl<'a> Stage<'a> {
         for instance in &mut self.instances {
             let status = instance.get("/v1/status").unwrap_or_else(Value::from);
             self.journal.save(&format!("status-{}.json", instance.admin.ip()), &format!("{status:#}"));
+            if self.setup.has_wrong_clocks {
+                // libfaketime removes its files in /dev/shm only if its process exits by itself.
+                instance.process.terminate();
+                drop(instance.process.wait_exit(self.options.patience));
+            }
             lines.extend(fleet::kill_and_check(instance));
         }
         // Pointsman works around some denials, so the clients would not show them.
@@ -293,14 +332,12 @@ impl<'a> Stage<'a> {
     }
 
     fn config(&self, host: Ipv4Addr, admin: u16) -> String {
+        let mut keys = vec!["on_state_loss: fence".to_owned()];
+        keys.extend(self.setup.has_peers.then(|| format!("peer_listen: {host}:{}", admin + 1)));
+        keys.extend(self.setup.is_dealt.then(|| format!("advertise: {host}")));
         let state = match self.setup.is_fleet {
-            true if self.setup.has_peers => fleet::state(
-                &self.etcd,
-                host,
-                &format!("on_state_loss: fence, peer_listen: {host}:{}", admin + 1),
-            ),
-            true => fleet::state(&self.etcd, host, "on_state_loss: fence"),
-            false => format!("{{ file: '{}' }}", self.journal.dir.join("state.json").display()),
+            true => fleet::state(&self.etcd, host, &keys.join(", ")),
+            false => format!("{{ file: '{}' }}", self.state_file().display()),
         };
         let clusters: String =
             self.chains.iter().flatten().map(|cluster| self.cluster_line(cluster)).collect();
@@ -311,18 +348,24 @@ impl<'a> Stage<'a> {
     }
 
     fn cluster_line(&self, cluster: &Cluster) -> String {
-        let name = cluster.name();
+        let (name, method) = (cluster.name(), method(self.setup, cluster.name()));
         let (servers, access) = match &self.files {
-            Some(files) => (cluster.guarded(method(name)), files.of_cluster(method(name))),
+            Some(files) => (cluster.guarded(method), files.of_cluster(method)),
             None => (cluster.addresses(), String::new()),
         };
         // A busy machine must not count as an outage. Killed brokers refuse connections at once.
-        format!("  {name}: {{ bootstrap_servers: {servers:?}, health: {{ timeout: 20s }}{access} }}\n")
+        let health = if self.options.tests_probes() { "" } else { ", health: { timeout: 20s }" };
+        format!("  {name}: {{ bootstrap_servers: {servers:?}{health}{access} }}\n")
     }
 
     fn virtual_cluster(&self, host: Ipv4Addr) -> String {
-        let access =
-            self.files.as_ref().map(|files| files.of_clients(&[SCRAM, PLAIN], "")).unwrap_or_default();
+        let access = match &self.files {
+            Some(files) if self.setup.has_tokens => {
+                files.of_clients(&[TOKEN], &format!(", max_reauth: {REAUTH_MS}ms"))
+            }
+            Some(files) => files.of_clients(&[SCRAM, PLAIN], ""),
+            None => String::new(),
+        };
         let chains = self.setup.chains();
         let mut keys = BTreeMap::from([
             ("listen", format!("{host}:{}-{}", self.ports[0], self.ports[0] + SLOTS - 1)),
@@ -334,6 +377,9 @@ impl<'a> Stage<'a> {
             },
             ("failover", "{ failback: manual, hold: 1s }".to_owned()),
         ]);
+        if self.setup.is_flat {
+            keys.remove("positions");
+        }
         keys.extend(
             chains.get(1).map(|second| ("routes", format!("[{{ topics: {SEASONAL}, chain: {second:?} }}]"))),
         );
@@ -348,9 +394,25 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// The clusters of a chain want different logins.
-fn method(cluster: &str) -> Method {
-    if cluster.ends_with('1') { SCRAM } else { PLAIN }
+/// With passwords, the clusters of a chain want different logins.
+fn method(setup: &Setup, cluster: &str) -> Method {
+    let password = if cluster.ends_with('1') { SCRAM } else { PLAIN };
+    if setup.has_tokens { TOKEN } else { password }
+}
+
+/// Replaces the token long before it expires, until the files are dropped.
+fn renew_tokens(files: &Arc<Files>) -> Result<(), String> {
+    files.renew_token(TOKEN_LIFETIME)?;
+    let files = Arc::downgrade(files);
+    std::thread::spawn(move || {
+        while let Some(renewed) = files.upgrade().map(|files| files.renew_token(TOKEN_LIFETIME)) {
+            if let Err(why) = renewed {
+                eprintln!("the token was not renewed: {why}");
+            }
+            std::thread::sleep(TOKEN_LIFETIME / 10);
+        }
+    });
+    Ok(())
 }
 
 pub(in crate::drill) fn chain_status(status: &Value, chain: usize) -> &Value {

@@ -74,7 +74,7 @@ impl Stage {
     pub(super) fn switch(&self, number: usize) -> Result<(), String> {
         let to = self.clusters()[(number + 1) % 2].name();
         eprintln!("move {number} to the {to}");
-        self.bench.switch(to).map_err(|why| format!("move {number} to the {to}: {why}"))
+        self.bench.place.switch(to).map_err(|why| format!("move {number} to the {to}: {why}"))
     }
 
     /// On both clusters.

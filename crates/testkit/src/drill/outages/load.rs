@@ -1,11 +1,11 @@
 //! The applications on one topic, and what they have gone through.
 
 use super::{
-    super::{bench::now_ns, pingpong::idempotent},
+    super::bench::now_ns,
     site::{LIMIT, Site},
 };
 use crate::{
-    clients::{ClientKind, Driver, DriverSpec, Event, Mode, install},
+    clients::{ClientKind, Driver, DriverSpec, Event, Mode, idempotent, install},
     log::LogRecord,
 };
 use std::{

@@ -65,7 +65,7 @@ impl Options {
         if let Some(part) = options.parts.iter().find(|part| !PARTS.contains(&part.as_str())) {
             return Err(format!("--parts: expected partitions or times, got {part:?}"));
         }
-        match options.setups.iter().find(|setup| setup.is_control || setup.is_secure) {
+        match options.setups.iter().find(|setup| setup.is_only_for_days()) {
             Some(setup) => {
                 Err(format!("--setup: expected plain, mesh, copy or copy+mesh, got {}", setup.name))
             }

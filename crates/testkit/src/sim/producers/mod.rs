@@ -2,7 +2,7 @@
 //!
 //! Small models of the clients (`rules.rs`: their differences as data), of two clusters with a broker's rules for sequence numbers,
 //! and of what Pointsman does, with its real order guard, run on a virtual clock from one seed: switches to and fro, delays,
-//! connections that are lost. Judged as the ping-pong drill is: nothing acknowledged is missing, order is kept, copies only where
+//! connections that are lost. Judged by the logs: nothing acknowledged is missing, order is kept, copies only where
 //! an acknowledgement was lost, no error. `PRODUCER_SEED=n` replays one seed and prints its events; `PRODUCER_SEEDS=n` runs more of
 //! them.
 //!

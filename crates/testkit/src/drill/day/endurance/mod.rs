@@ -28,6 +28,9 @@ pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
     if setup.is_control {
         return Err("--endurance measures Pointsman: choose another set-up than control".to_owned());
     }
+    if let Some(event) = events.iter().find(|event| matches!(event, Event::During(_, Event::KillLeader))) {
+        return Err(format!("--endurance: {} may end the measured process, which hides leaks", event.name()));
+    }
     if let Some(event) = events.iter().find(|event| !spares_an_instance(setup, **event)) {
         return Err(format!(
             "--endurance: {} ends every process of {}, which hides leaks",

@@ -18,10 +18,14 @@ impl Play<'_> {
             Event::Switch(chain) => (promises::Event::Switch, Some(chain)),
             Event::World(change) => (change.promised(), None),
             Event::Return | Event::ReturnCut => (promises::Event::Return, lost),
-            Event::Migrate => (promises::Event::Migration, Some(0)),
+            Event::Migrate | Event::Evacuate => (promises::Event::Migration, Some(0)),
             Event::Reset => (promises::Event::Reset, Some(0)),
             Event::Restart | Event::Crash | Event::Takeover | Event::Roll => (instance, None),
             Event::KillLeader | Event::PauseInstance => (instance, None),
+            Event::CrashBlank | Event::CrashStale | Event::KillInstance => (instance, None),
+            Event::Busy | Event::SlowBroker | Event::KillMember => (promises::Event::Stall, None),
+            // These excuse nothing. A command and its fault have noted themselves.
+            Event::Seek | Event::Idle | Event::During(..) => return done,
             Event::LoseEtcd | Event::StopEtcd => (promises::Event::Etcd, None),
             // An outage is noted at its end.
             Event::Lose(_) | Event::Delete | Event::Create | Event::Grow => return done,
