@@ -27,7 +27,7 @@ fn the_printed_rights_are_enough_for_a_day() {
 #[ignore = "needs Apache Kafka"]
 fn resets_and_migrations_with_transactions_give_no_wrong_result() {
     let args = "--setup flat --clients java --transactions java --length 15 --patience 180 \
-                --events migrate,reset,migrate+crash,evacuate";
+                --events migrate,seek,migrate+crash,evacuate";
     drill_or_skip("a day with migrations", || Ok(()), play, args);
 }
 

@@ -1,8 +1,6 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
-use super::{
-    day, mesh, mirrormaker, one_log, outages, peers, readiness, replication, reset, traffic, upgrade,
-};
+use super::{day, mesh, mirrormaker, one_log, outages, peers, readiness, replication, traffic, upgrade};
 
 /// A drill whose options have been read.
 pub type Prepared = Box<dyn FnOnce() -> Result<(), String>>;
@@ -13,7 +11,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 13] = [
+const DRILLS: [Drill; 12] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -35,11 +33,6 @@ const DRILLS: [Drill; 13] = [
         name: "traffic",
         usage: traffic::USAGE,
         prepare: |args| with(traffic::Options::parse(args)?, traffic::run),
-    },
-    Drill {
-        name: "reset",
-        usage: reset::USAGE,
-        prepare: |args| with(reset::Options::parse(args)?, reset::run),
     },
     Drill {
         name: "one-log",

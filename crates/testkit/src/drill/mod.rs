@@ -22,7 +22,6 @@ mod proxy;
 mod readers;
 pub mod readiness;
 pub mod replication;
-pub mod reset;
 mod run;
 mod security;
 mod summary;
