@@ -15,7 +15,7 @@ use pointsman_core::{
 use pointsman_socket::Dialer;
 use pointsman_wire::ApiKey;
 use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// Brokers 1 to 3. The partitions of `orders` have the leaders 2, 1, none and 2.
 fn side(controller: Option<i32>) -> Side {
@@ -78,11 +78,13 @@ async fn an_unanswered_request_fails_at_its_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_broker_delays_no_other() {
     let mut brokers = Brokers::new(&side(None));
-    let mut calls = brokers.fan_out(BTreeMap::from([(1, 9), (2, 1)]), |lent, node, seconds| async move {
-        sleep(Duration::from_secs(seconds)).await;
-        (lent, node)
-    });
-    for expected in [Some(2), Some(1), None] {
-        assert_eq!(calls.next().await.transpose().expect("no panic"), expected);
-    }
+    let mut calls =
+        brokers.fan_out(BTreeMap::from([(1, true), (2, false)]), |lent, node, hangs| async move {
+            if hangs {
+                pending::<()>().await;
+            }
+            (lent, node)
+        });
+    let first = within(Duration::from_secs(1), async { Ok(calls.next().await) }).await;
+    assert!(matches!(first, Ok(Some(Ok(2)))), "{first:?}");
 }
