@@ -22,7 +22,7 @@ use pointsman_core::{
 };
 use tokio::task::JoinError;
 
-/// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
+/// The broker does not continue the run.
 const RUN_ENDED: [i16; 3] = [OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID];
 
 /// A fetch of one partition, and how to pack it.
