@@ -311,7 +311,7 @@ impl Topics {
         }
     }
 
-    /// The term that a synchronous chain has just ended without discarding a commit.
+    /// The last term that a planned switch has ended with all acknowledged records and commits on its target.
     pub fn handed_over(&self) -> Option<u32> {
         self.ids.get(&HANDOVER)?.get("")?.parse().ok()
     }

@@ -159,6 +159,30 @@ fn a_member_finishes_its_transaction_after_a_move_unless_another_may_have_begun(
 }
 
 #[test]
+fn a_member_finishes_its_transaction_after_a_switch_that_leaves_a_produce_unanswered() {
+    for world in [world(), World::new(2).journaled().start()] {
+        let (mut producer, member) = (world.open_transaction(2), world.client.join("readers"));
+        until(|| producer.send_as(&world.client, &member, 1));
+        producer.commit(&world.client);
+        producer.send(&world.client, ORDERS, "c");
+        world.until_journaled(5);
+        let (primary, action) = (&world.clusters[PRIMARY], Action::Delay(Duration::from_secs(3_600)));
+        primary.inject(Injected { api: PRODUCE.0, broker: None, times: usize::MAX, action });
+        let writer = world.connect();
+        let writing = std::thread::spawn(move || writer.write(ORDERS, "slow"));
+        until_eq(|| primary.ends(ORDERS.0)[&0] > 5, &true);
+        primary.clear_injected();
+
+        world.switch(SECONDARY);
+
+        until(|| producer.send_as(&world.client, &member, 3));
+        producer.commit(&world.client);
+        assert_eq!(world.client.committed("readers", ORDERS), 3);
+        writing.join().expect("an acknowledgement");
+    }
+}
+
+#[test]
 fn without_the_right_to_a_journal_the_copy_goes_on_and_readiness_names_it() {
     for world in [World::new(2), World::new(2).synchronous("timeout: 20s")] {
         let is_denied = Arc::new(AtomicBool::new(true));

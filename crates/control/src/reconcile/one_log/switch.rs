@@ -132,7 +132,8 @@ impl Chain {
             self.outage.is_rescue && moving.kind() == Kind::Failover && old.health.verdict().quorum()
         });
         let unavailable = rescued.map(|old| old.inspector.found.troubles().clone());
-        if moving.kind() == Kind::Switch && self.synchronous_scope().is_some() {
+        let has_caught_up = !self.rules.catch_up.is_zero() || self.in_sync_since(to).is_some();
+        if moving.kind() == Kind::Switch && self.wants_copies() && has_caught_up {
             topics.note_handover(self.machine.term().saturating_sub(1));
         }
         let loss = self.loss_words(self.machine.active()).filter(|_| is_failover);

@@ -57,10 +57,13 @@ impl Check {
 
 /// Otherwise these offsets could pass over records whose output is gone.
 fn has_lost_nothing(request: &Struct, one_log: &OneLog, cx: &Context<'_>) -> bool {
-    let is_seamless = |(topic, entry): (&str, &Struct)| {
+    // Offsets also jump at a planned switch that leaves a Produce unanswered.
+    let ids = cx.active.producer_ids;
+    let was_planned = one_log.topics.handed_over().is_some_and(|left| ids.follows(ids.in_term(left).term()));
+    let is_whole = |(topic, entry): (&str, &Struct)| {
         one_log.logs.get(topic, entry.i32("PartitionIndex")).is_some_and(|log| {
             let before = log.spans().iter().rev().nth(1).map_or(0, |span| span.number(span.end));
-            log.is_replicated() && !log.is_scattered() && before == log.open().first
+            log.is_replicated() && !log.is_scattered() && (was_planned || before == log.open().first)
         })
     };
     let copy = &cx.chain.copy;
@@ -68,5 +71,5 @@ fn has_lost_nothing(request: &Struct, one_log: &OneLog, cx: &Context<'_>) -> boo
         || (copy.synchronous.topics.is_empty()
             && copy.exclude.is_empty()
             && !one_log.topics.had_unprotected()))
-        && commits::partitions(request).all(is_seamless)
+        && commits::partitions(request).all(is_whole)
 }
