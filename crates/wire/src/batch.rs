@@ -271,9 +271,6 @@ impl Batches {
                 rest = &mut rest[size..];
             }
             self.position = start + end - rest.len();
-            if rest.is_empty() {
-                return Ok(end);
-            }
             match self.next(rest)? {
                 Some(BatchEvent::Header { len, complete, .. }) => visit(&mut rest[..len], complete),
                 Some(BatchEvent::Body { .. }) => {}
