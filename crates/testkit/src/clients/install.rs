@@ -118,6 +118,11 @@ pub(crate) fn group_members(kind: ClientKind) -> Result<Program, String> {
     java::program(java::CLIENTS, VERSION, "Members", &[members, LINES])
 }
 
+/// A producer of librdkafka that reports the latency of each record.
+pub(crate) fn latency_producer() -> Result<Program, String> {
+    python("latency_librdkafka.py", include_str!("../../clients/python/latency_librdkafka.py"))
+}
+
 /// Builds a Go program of a few files.
 pub(crate) fn go(name: &str, files: &[(&str, &str)]) -> Result<Program, String> {
     let inputs: Vec<&str> = files.iter().map(|(_, text)| *text).collect();

@@ -13,7 +13,7 @@ pub(crate) mod java;
 pub use driver::{Driver, DriverSpec, Event, Mode, TxnEnd};
 pub(crate) use install::{
     CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, group_members, kafkajs,
-    spark,
+    latency_producer, spark,
 };
 pub use install::{Program, install, kafkajs_overlap, kafkajs_reconnect, share_consumer};
 pub use java::{flink, transforms};

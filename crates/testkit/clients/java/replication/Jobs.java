@@ -15,6 +15,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.IntFunction;
 import org.apache.kafka.clients.admin.AdminClient;
 import org.apache.kafka.clients.admin.NewPartitionReassignment;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -33,6 +34,8 @@ public final class Jobs {
     private static final int ABORT_EVERY = 3;
     private static final int TOMBSTONE_EVERY = 5;
     private static final int VALUE_BYTES = 1000;
+    /** Together they are larger than any batch, so no codec finds a repetition. */
+    private static final int BULK_VALUES = 8192;
     private static final Duration POLL = Duration.ofMillis(100);
 
     private final JsonNode job;
@@ -68,6 +71,7 @@ public final class Jobs {
                 case "elect" -> elect();
                 case "producers" -> producers();
                 case "load" -> load();
+                case "bulk" -> bulk();
                 case "delay" -> delay();
                 case "silence" -> silence();
                 case "acknowledgements" -> acknowledgements();
@@ -220,24 +224,45 @@ public final class Jobs {
         long rate = number("rate");
         Random random = new Random(number("id"));
         byte[] noise = new byte[VALUE_BYTES / 2];
-        AtomicReference<Exception> failure = new AtomicReference<>();
         var further = Map.of("compression.type", "lz4", "batch.size", number("batch_bytes"), "linger.ms", rate == 0 ? 100 : 0);
         try (var producer = producer(further)) {
             int partitions = producer.partitionsFor(topic).size();
-            long start = System.nanoTime();
-            for (int n = 0; n < number("records"); n++) {
-                LockSupport.parkNanos(rate == 0 ? 0 : start + n * 1_000_000_000L / rate - System.nanoTime());
+            return send(producer, n -> {
                 random.nextBytes(noise);
                 byte[] value = java.util.Arrays.copyOf(noise, VALUE_BYTES);
-                var record = new ProducerRecord<>(topic, n % partitions, bytes(Long.toString(System.nanoTime())), value);
-                producer.send(record, (at, e) -> failure.compareAndSet(null, e));
-            }
-            producer.flush();
-            if (failure.get() != null) {
-                throw failure.get();
-            }
-            return (System.nanoTime() - start) / 1e9;
+                return new ProducerRecord<>(topic, n % partitions, bytes(Long.toString(System.nanoTime())), value);
+            });
         }
+    }
+
+    /** Random values without keys, as in Kafka's producer benchmark. The producer has its defaults, except for the job's `settings`. */
+    private double bulk() throws Exception {
+        Random random = new Random(number("id"));
+        byte[][] values = new byte[BULK_VALUES][VALUE_BYTES];
+        for (byte[] value : values) {
+            random.nextBytes(value);
+        }
+        Map<String, String> further = new HashMap<>();
+        job.path("settings").fields().forEachRemaining(setting -> further.put(setting.getKey(), setting.getValue().asText()));
+        try (var producer = producer(further)) {
+            producer.partitionsFor(topic);
+            return send(producer, n -> new ProducerRecord<>(topic, values[n % BULK_VALUES]));
+        }
+    }
+
+    /** Sends the job's records at its rate, if it has one. Returns the seconds until the last acknowledgement. */
+    private double send(KafkaProducer<byte[], byte[]> producer, IntFunction<ProducerRecord<byte[], byte[]>> record) throws Exception {
+        long rate = number("rate"), records = number("records"), start = System.nanoTime();
+        AtomicReference<Exception> failure = new AtomicReference<>();
+        for (int n = 0; n < records; n++) {
+            LockSupport.parkNanos(rate == 0 ? 0 : start + n * 1_000_000_000L / rate - System.nanoTime());
+            producer.send(record.apply(n), (at, e) -> failure.compareAndSet(null, e));
+        }
+        producer.flush();
+        if (failure.get() != null) {
+            throw failure.get();
+        }
+        return (System.nanoTime() - start) / 1e9;
     }
 
     /** Runs a load, and measures the microseconds until a consumer of the target has each record. */

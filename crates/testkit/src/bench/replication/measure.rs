@@ -1,13 +1,15 @@
 //! The measurements that several parts take.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::json;
 
+use super::options::Options;
 use crate::bench::proc::{self, Usage};
 use crate::bench::stats::{median, percentile};
-use crate::drill::replication::stage::Stage;
+use crate::drill::replication::stage::{SYNCHRONOUS, Stage};
 use crate::drill::traffic::table::Figure;
 
 /// Records per second of a steady load.
@@ -23,6 +25,13 @@ pub(super) struct Delays {
     pub(super) seconds: f64,
     /// From the producer to a consumer of the standby, sorted.
     micros: Vec<u64>,
+}
+
+/// The results of one binary.
+pub(super) struct Subject<T> {
+    pub(super) rounds: Vec<T>,
+    /// The path of a binary of `--beside`.
+    beside: Option<PathBuf>,
 }
 
 impl Meter {
@@ -56,9 +65,58 @@ impl Delays {
     }
 
     pub(super) fn millis(&self, per_mille: usize) -> f64 {
-        percentile(&self.micros, per_mille)
-            .map_or(f64::NAN, |micros| Duration::from_micros(micros).as_secs_f64() * 1e3)
+        millis(&self.micros, per_mille)
     }
+}
+
+impl<T> Subject<T> {
+    pub(super) fn line(&self, text: &str) -> String {
+        self.beside
+            .as_ref()
+            .map_or_else(|| text.to_owned(), |path| format!("{text}, with {}", path.display()))
+    }
+
+    /// A binary of `--beside` is only for comparison, and has no goals.
+    pub(super) fn goal(&self, most: Option<f64>) -> Option<f64> {
+        most.filter(|_| self.beside.is_none())
+    }
+}
+
+/// Measures the stage's binary and those of `--beside` in each round, so that all meet the same noise.
+pub(super) fn in_turns<T>(
+    stage: &mut Stage,
+    options: &Options,
+    mut measure: impl FnMut(&mut Stage) -> Result<T, String>,
+) -> Result<Vec<Subject<T>>, String> {
+    let own = stage.binary.clone();
+    let paths = std::iter::once(None).chain(options.beside.iter().cloned().map(Some));
+    let mut subjects = Vec::from_iter(paths.map(|beside| Subject { rounds: Vec::new(), beside }));
+    for round in 1..=options.rounds {
+        for subject in &mut subjects {
+            eprintln!("{}", subject.line(&format!("round {round}")));
+            stage.binary.clone_from(subject.beside.as_ref().unwrap_or(&own));
+            subject.rounds.push(measure(stage)?);
+        }
+    }
+    stage.binary = own;
+    Ok(subjects)
+}
+
+/// One value of each round.
+pub(super) fn column<T>(rounds: &[T], value: impl Fn(&T) -> f64) -> Vec<f64> {
+    rounds.iter().map(value).collect()
+}
+
+/// Starts a synchronous Pointsman with these keys of `copy`. No answer can leave without the standby, and flatter a figure.
+pub(super) fn start_protected(stage: &mut Stage, keys: &[&str]) -> Result<(), String> {
+    let keys = [keys, &["synchronous: { timeout: 20s, without_standby: refuse }"]].concat().join(", ");
+    stage.start_pointsman(&format!("{SYNCHRONOUS}, copy: {{ {keys} }}"))?;
+    stage.wait_protected(true)
+}
+
+/// A percentile of sorted microseconds.
+pub(super) fn millis(micros: &[u64], per_mille: usize) -> f64 {
+    percentile(micros, per_mille).map_or(f64::NAN, |micros| Duration::from_micros(micros).as_secs_f64() * 1e3)
 }
 
 pub(super) fn pointsman_pids(stage: &Stage) -> Vec<u32> {

@@ -1,6 +1,6 @@
 //! `bench --replication`: what the copy costs on real Kafka, beside MirrorMaker 2.
 //!
-//! Except for a failover and the parts `synchronous` and `streams`, producers write directly to the primary. So the figures of Pointsman are those of its copier.
+//! In `cost`, `delay`, `distance` and `idle`, producers write directly to the primary. So the figures of Pointsman are those of its copier.
 
 mod beside;
 mod distance;
@@ -9,6 +9,8 @@ mod idle;
 mod measure;
 mod mirrormaker;
 mod options;
+mod partitions;
+mod produce;
 mod size;
 mod streams;
 mod synchronous;
@@ -55,6 +57,12 @@ pub(super) fn main(args: &[String]) -> Result<(), String> {
     }
     if options.has(Part::Streams) {
         streams::run(&options, &mut report);
+    }
+    if options.has(Part::Produce) {
+        produce::run(&options, &mut report);
+    }
+    if options.has(Part::Partitions) {
+        partitions::run(&options, &mut report);
     }
     println!("{}; load average {:.1}\n{options}\n", proc::machine(), process::load_average());
     report.finish()

@@ -17,17 +17,19 @@ cargo xtask bench --replication [options]
                           size-copy the same with replication
                           synchronous  acknowledgements, throughput, other topics and a failover, with round trips of 0, 2 and 50 ms
                           streams   records/s of Streams with exactly_once_v2 and synchronous, at 2 and 50 ms
-  --beside PATH         another Pointsman for the part streams; repeatable
-  --rounds N            of cost, delay, failover and size, default 3
-  --megabytes N         of records in a round of cost, default 250
-  --seconds N           of a measurement of delay, distance and idle, default 10
+                          produce   CPU time per GB of a producer through Pointsman: not copied, asynchronous and synchronous
+                          partitions  latency of librdkafka at 10 MB/s on 600 partitions, at the start and around two planned switches
+  --beside PATH         another Pointsman for streams, produce and partitions, without goals; repeatable
+  --rounds N            of cost, delay, failover, size, produce and partitions, default 3
+  --megabytes N         of records in a round of cost and produce, default 250
+  --seconds N           of a measurement of delay, distance, idle and partitions, default 10
   --partitions N        of idle and size, default 20000
   --brokers 1|3         in each cluster, default 1
   --fleet               three instances with peer_listen on etcd; their costs are added up
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 
-const PARTS: [(&str, Part); 9] = [
+const PARTS: [(&str, Part); 11] = [
     ("cost", Part::Cost),
     ("delay", Part::Delay),
     ("distance", Part::Distance),
@@ -37,6 +39,8 @@ const PARTS: [(&str, Part); 9] = [
     ("size-copy", Part::SizeCopy),
     ("synchronous", Part::Synchronous),
     ("streams", Part::Streams),
+    ("produce", Part::Produce),
+    ("partitions", Part::Partitions),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,6 +54,8 @@ pub(super) enum Part {
     SizeCopy,
     Synchronous,
     Streams,
+    Produce,
+    Partitions,
 }
 
 pub(super) struct Options {

@@ -6,11 +6,12 @@ use serde_json::json;
 
 use super::beside;
 use super::distance::{behind_relays, start_relays};
+use super::measure::{in_turns, start_protected};
 use super::options::Options;
 use crate::bench::stats::median;
 use crate::clients::{Program, java};
 use crate::drill::replication::Report;
-use crate::drill::replication::stage::{SYNCHRONOUS, Stage};
+use crate::drill::replication::stage::Stage;
 use crate::drill::traffic::table::Figure;
 use crate::kafka::VERSION;
 
@@ -22,18 +23,17 @@ pub(super) fn run(options: &Options, report: &mut Report) {
         ["input", "output"].iter().try_for_each(|topic| stage.create_topic(0, topic, 4, &[]))?;
         let load = json!({ "records": (u32::from(options.seconds) + 2) * 1_000, "batch_bytes": 16 << 10 });
         let _: f64 = stage.jobs.run("load", &stage.clusters[0].bootstrap(), "input", load)?;
-        let binaries = [std::slice::from_ref(&stage.binary), &options.beside].concat();
         for ms in [2, 50] {
             let _relays =
                 start_relays(stage, 1, Duration::from_millis(ms) / 2).map_err(|e| format!("relay: {e}"))?;
-            let mut rates = vec![Vec::new(); binaries.len()];
-            for turn in (0..options.rounds).flat_map(|_| 0..binaries.len()) {
-                stage.binary.clone_from(&binaries[turn]);
-                rates[turn].push(rate(stage, &program, options.seconds)?);
-            }
-            figures.extend(binaries.iter().zip(&rates).map(|(binary, rates)| {
-                let line = format!("Streams, round trip of {ms} ms: records/s with {}", binary.display());
-                Figure::without_goal(&line, "", &format!("{:.0}", median(rates).unwrap_or(f64::NAN)))
+            let subjects = in_turns(stage, options, |stage| rate(stage, &program, options.seconds))?;
+            figures.extend(subjects.iter().map(|subject| {
+                let line = subject.line(&format!("Streams, round trip of {ms} ms: records/s"));
+                Figure::without_goal(
+                    &line,
+                    "",
+                    &format!("{:.0}", median(&subject.rounds).unwrap_or(f64::NAN)),
+                )
             }));
             stage.stop_pointsman()?;
         }
@@ -42,11 +42,7 @@ pub(super) fn run(options: &Options, report: &mut Report) {
 }
 
 fn rate(stage: &mut Stage, program: &Program, seconds: u16) -> Result<f64, String> {
-    // No commit can succeed without the standby, and flatter the figure.
-    stage.start_pointsman(&format!(
-        "{SYNCHRONOUS}, copy: {{ synchronous: {{ timeout: 20s, without_standby: refuse }} }}"
-    ))?;
-    stage.wait_protected(true)?;
+    start_protected(stage, &[])?;
     let output = program
         .command()
         .arg(stage.bootstrap())

@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::beside;
 use super::distance::{behind_relays, start_relays};
-use super::measure::ratio;
+use super::measure::{millis, ratio};
 use super::options::Options;
-use crate::bench::stats::{median, percentile};
+use crate::bench::stats::median;
 use crate::drill::replication::Report;
 use crate::drill::replication::stage::{REPLICATED, SYNCHRONOUS, Stage};
 use crate::drill::traffic::table::Figure;
@@ -100,5 +100,5 @@ fn p50(stage: &Stage, options: &Options, bootstrap: &str, topic: &str) -> Result
     let mut micros: Vec<u64> =
         stage.jobs.run("acknowledgements", bootstrap, topic, json!({ "seconds": options.seconds }))?;
     micros.sort_unstable();
-    Ok(percentile(&micros, 500).map_or(f64::NAN, |micros| Duration::from_micros(micros).as_secs_f64() * 1e3))
+    Ok(millis(&micros, 500))
 }

@@ -208,7 +208,7 @@ impl Stage {
         Copies::read(&self.instances[0])
     }
 
-    pub(super) fn switch(&self, cluster: usize) -> Result<(), String> {
+    pub(crate) fn switch(&self, cluster: usize) -> Result<(), String> {
         fleet::switch(&self.binary, &self.admins, NAMES[cluster])?;
         self.wait_active(cluster)
     }
@@ -221,7 +221,7 @@ impl Stage {
         Ok((status.code(), String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned()))
     }
 
-    pub(super) fn poll<T>(&self, mut check: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+    pub(crate) fn poll<T>(&self, mut check: impl FnMut() -> Result<T, String>) -> Result<T, String> {
         wait_for(self.patience, || check().inspect_err(|_| std::thread::sleep(Duration::from_millis(200))))
     }
 
