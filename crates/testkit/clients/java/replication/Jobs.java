@@ -13,12 +13,17 @@ import java.util.Properties;
 import java.util.Random;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 import java.util.function.IntFunction;
 import org.apache.kafka.clients.admin.AdminClient;
+import org.apache.kafka.clients.admin.ListConsumerGroupOffsetsSpec;
 import org.apache.kafka.clients.admin.NewPartitionReassignment;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
@@ -68,6 +73,7 @@ public final class Jobs {
             Object result = switch (job.get("op").asText()) {
                 case "write" -> write();
                 case "read" -> read();
+                case "count" -> count();
                 case "elect" -> elect();
                 case "producers" -> producers();
                 case "load" -> load();
@@ -75,6 +81,7 @@ public final class Jobs {
                 case "delay" -> delay();
                 case "silence" -> silence();
                 case "acknowledgements" -> acknowledgements();
+                case "commit" -> commit();
                 case "committed" -> committed();
                 default -> throw new IllegalArgumentException("unknown op " + job.get("op"));
             };
@@ -180,20 +187,28 @@ public final class Jobs {
         return record;
     }
 
-    /** Reads until its position is the end offset, as Streams and Connect do. */
     private List<JsonNode> read() {
         List<JsonNode> records = new ArrayList<>();
+        consume(r -> records.add(describe(r.partition(), r.offset(), r.timestamp(), r.key(), r.value(), r.headers())));
+        return records;
+    }
+
+    private long count() {
+        AtomicLong count = new AtomicLong();
+        consume(r -> count.incrementAndGet());
+        return count.get();
+    }
+
+    /** Reads until its position is the end offset, as Streams and Connect do. */
+    private void consume(Consumer<ConsumerRecord<byte[], byte[]>> each) {
         var further = Map.of("isolation.level", job.get("isolation").asText(), "auto.offset.reset", "none", "fetch.max.wait.ms", "50");
         try (var consumer = consumer("bootstrap", further)) {
             consumer.seekToBeginning(consumer.assignment());
             var ends = consumer.endOffsets(consumer.assignment());
             while (ends.entrySet().stream().anyMatch(end -> consumer.position(end.getKey()) < end.getValue())) {
-                for (var r : consumer.poll(POLL)) {
-                    records.add(describe(r.partition(), r.offset(), r.timestamp(), r.key(), r.value(), r.headers()));
-                }
+                consumer.poll(POLL).forEach(each);
             }
         }
-        return records;
     }
 
     /** Returns how many producers the leader of partition 0 remembers. */
@@ -300,12 +315,38 @@ public final class Jobs {
         return micros;
     }
 
+    /** Each group commits once in each turn, evenly spread. The offset is its index plus the turn. Returns the number of commits. */
+    private int commit() throws Exception {
+        JsonNode groups = job.get("groups");
+        List<Future<Void>> answers = new ArrayList<>();
+        try (AdminClient admin = AdminClient.create(settings("bootstrap", Map.of()))) {
+            long start = System.nanoTime(), gap = number("interval_ms") * 1_000_000 / groups.size();
+            for (int n = 0; n < number("turns") * groups.size(); n++) {
+                LockSupport.parkNanos(start + (n + 1) * gap - System.nanoTime());
+                int index = n % groups.size();
+                if (n >= groups.size()) {
+                    // A group's commits must not overtake each other.
+                    answers.get(n - groups.size()).get();
+                }
+                var offset = new OffsetAndMetadata(index + number("first_turn") + n / groups.size());
+                answers.add(admin.alterConsumerGroupOffsets(groups.get(index).asText(), Map.of(new TopicPartition(topic, 0), offset)).all());
+            }
+            for (var answer : answers) {
+                answer.get();
+            }
+        }
+        return answers.size();
+    }
+
     /** Returns the group, the partition and the offset of each commit of some groups. */
     private List<List<Object>> committed() throws Exception {
         List<List<Object>> commits = new ArrayList<>();
         try (AdminClient admin = AdminClient.create(settings("bootstrap", Map.of()))) {
+            Map<String, ListConsumerGroupOffsetsSpec> specs = new HashMap<>();
+            job.get("groups").forEach(group -> specs.put(group.asText(), new ListConsumerGroupOffsetsSpec()));
+            var listed = admin.listConsumerGroupOffsets(specs);
             for (JsonNode group : job.get("groups")) {
-                admin.listConsumerGroupOffsets(group.asText()).partitionsToOffsetAndMetadata().get().forEach((at, commit) -> {
+                listed.partitionsToOffsetAndMetadata(group.asText()).get().forEach((at, commit) -> {
                     if (commit != null) {
                         commits.add(List.of(group.asText(), at.partition(), commit.offset()));
                     }

@@ -17,7 +17,7 @@ const PARTITIONS: usize = 4;
 /// The producer's `batch.size`: its default, and a tuned one.
 const BATCH_KIB: [u32; 2] = [16, 256];
 /// What a replicator copies before it is measured, so that the JVMs have compiled their hot paths.
-const WARM_UP_MEGABYTES: u16 = 500;
+pub(super) const WARM_UP_MEGABYTES: u16 = 500;
 
 /// For each line of the table its goal, and the value of each round.
 type Samples = BTreeMap<String, (Option<f64>, Vec<f64>)>;

@@ -40,6 +40,11 @@ impl Meter {
         pids.iter().map(|&pid| Ok((pid, proc::usage(pid)?))).collect::<Result<_, _>>().map(Self)
     }
 
+    /// Counts the whole life of the processes.
+    pub(super) fn since_launch(pids: &[u32]) -> Self {
+        Self(pids.iter().map(|&pid| (pid, Usage::default())).collect())
+    }
+
     /// CPU seconds since the start, and the peak of resident memory in MiB.
     pub(super) fn read(&self) -> Result<(f64, f64), String> {
         self.0.iter().try_fold((0.0, 0.0), |(cpu, memory), (pid, before)| {

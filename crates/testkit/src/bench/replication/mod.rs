@@ -5,7 +5,11 @@
 mod beside;
 mod distance;
 mod failover;
+mod first_copy;
+mod groups;
+mod growth;
 mod idle;
+mod late;
 mod measure;
 mod mirrormaker;
 mod options;
@@ -63,6 +67,15 @@ pub(super) fn main(args: &[String]) -> Result<(), String> {
     }
     if options.has(Part::Partitions) {
         partitions::run(&options, &mut report);
+    }
+    if options.has(Part::FirstCopy) {
+        first_copy::run(&options, &mut report);
+    }
+    if options.has(Part::Late) {
+        late::run(&options, &mut report);
+    }
+    if options.has(Part::Groups) {
+        groups::run(&options, &mut report);
     }
     println!("{}; load average {:.1}\n{options}\n", proc::machine(), process::load_average());
     report.finish()

@@ -7,7 +7,7 @@ use crate::drill::replication::options::{Deployment, choose};
 
 pub(super) const USAGE: &str = "\
 cargo xtask bench --replication [options]
-  --parts A,B           default all
+  --parts A,B           default all but first-copy, late and groups
                           cost      CPU time per GB, memory and the target's CPU time, beside MirrorMaker 2
                           delay     from a producer to a consumer of the copy at 2,000 records/s, beside MirrorMaker 2
                           distance  2,000 batches/s on one partition, over a round trip of 50 ms
@@ -19,17 +19,23 @@ cargo xtask bench --replication [options]
                           streams   records/s of Streams with exactly_once_v2 and synchronous, at 2 and 50 ms
                           produce   CPU time per GB of a producer through Pointsman: not copied, asynchronous and synchronous
                           partitions  latency of librdkafka at 10 MB/s on 600 partitions, at the start and around two planned switches
+                          first-copy  time, CPU time and memory of a first copy, beside a tenth of its size; needs 2.3 times its size in target/drill
+                          late      the same for late records; the brokers need 3.4 times their size in memory
+                          groups    the same for groups that commit every 5 s
   --beside PATH         another Pointsman for streams, produce and partitions, without goals; repeatable
   --rounds N            of cost, delay, failover, size, produce and partitions, default 3
   --megabytes N         of records in a round of cost and produce, default 250
-  --seconds N           of a measurement of delay, distance, idle and partitions, default 10
+  --seconds N           of a measurement of delay, distance, idle, partitions and groups, default 10
   --partitions N        of idle and size, default 20000
+  --first-copy-megabytes N  default 20000
+  --late-megabytes N    default 2000
+  --groups N            default 5000
   --brokers 1|3         in each cluster, default 1
   --fleet               three instances with peer_listen on etcd; their costs are added up
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 
-const PARTS: [(&str, Part); 11] = [
+const PARTS: [(&str, Part); 14] = [
     ("cost", Part::Cost),
     ("delay", Part::Delay),
     ("distance", Part::Distance),
@@ -41,7 +47,12 @@ const PARTS: [(&str, Part); 11] = [
     ("streams", Part::Streams),
     ("produce", Part::Produce),
     ("partitions", Part::Partitions),
+    ("first-copy", Part::FirstCopy),
+    ("late", Part::Late),
+    ("groups", Part::Groups),
 ];
+/// They take long, or need much space.
+const ON_REQUEST: [Part; 3] = [Part::FirstCopy, Part::Late, Part::Groups];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
@@ -56,6 +67,9 @@ pub(super) enum Part {
     Streams,
     Produce,
     Partitions,
+    FirstCopy,
+    Late,
+    Groups,
 }
 
 pub(super) struct Options {
@@ -64,6 +78,9 @@ pub(super) struct Options {
     pub(super) megabytes: u16,
     pub(super) seconds: u16,
     pub(super) partitions: u16,
+    pub(super) first_copy_megabytes: u16,
+    pub(super) late_megabytes: u16,
+    pub(super) groups: u16,
     pub(super) beside: Vec<std::path::PathBuf>,
     pub(super) deployment: Deployment,
 }
@@ -71,7 +88,9 @@ pub(super) struct Options {
 impl Options {
     pub(super) fn parse(args: &[String]) -> Result<Self, String> {
         let mut parts = PARTS.map(|(_, part)| part).to_vec();
+        parts.retain(|part| !ON_REQUEST.contains(part));
         let (mut rounds, mut megabytes, mut seconds, mut partitions) = (3, 250, 10, 20_000);
+        let (mut first_copy_megabytes, mut late_megabytes, mut groups) = (20_000, 2000, 5000);
         let mut beside = Vec::new();
         let deployment = Deployment::parse(args, |name, value| {
             match name {
@@ -81,11 +100,25 @@ impl Options {
                 "--megabytes" => megabytes = number(name, value?)?,
                 "--seconds" => seconds = number(name, value?)?,
                 "--partitions" => partitions = number(name, value?)?,
+                "--first-copy-megabytes" => first_copy_megabytes = number(name, value?)?,
+                "--late-megabytes" => late_megabytes = number(name, value?)?,
+                "--groups" => groups = number(name, value?)?,
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
             Ok(())
         })?;
-        Ok(Self { parts, rounds, megabytes, seconds, partitions, beside, deployment })
+        Ok(Self {
+            parts,
+            rounds,
+            megabytes,
+            seconds,
+            partitions,
+            first_copy_megabytes,
+            late_megabytes,
+            groups,
+            beside,
+            deployment,
+        })
     }
 
     pub(super) fn has(&self, part: Part) -> bool {

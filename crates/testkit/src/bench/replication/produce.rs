@@ -36,6 +36,7 @@ pub(super) fn run(options: &Options, report: &mut Report) {
             stage.create_topic(cluster, topic, PARTITIONS, &[("retention.bytes", &retention)])?;
         }
         eprintln!("produce: warm-up");
+        measure(stage, beside::WARM_UP_MEGABYTES, Variant::NotCopied)?;
         measure(stage, options.megabytes, Variant::Asynchronous)?;
         let subjects = in_turns(stage, options, |stage| {
             let variants = VARIANTS.iter().map(|(name, variant)| {

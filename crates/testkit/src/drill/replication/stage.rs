@@ -89,6 +89,15 @@ impl Stage {
         })
     }
 
+    /// As [`Self::start`], for logs that do not fit into memory. Each cluster removes its own when it is dropped.
+    pub(crate) fn on_disk(deployment: &Deployment) -> Result<Self, String> {
+        let dir = results_dir()?;
+        // A cluster's directory is its name, joined to the run's directory. An absolute name replaces that.
+        Self::start(deployment, Release::Current, |spec| {
+            spec.name = dir.join(&spec.name).display().to_string()
+        })
+    }
+
     /// Runs a part. The logs stay if it fails.
     pub(crate) fn play(mut self, part: impl FnOnce(&mut Self) -> Result<(), String>) -> Result<(), String> {
         let played = part(&mut self).and(self.stop_pointsman());
