@@ -14,14 +14,15 @@ use pointsman_core::{
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
         OPEN, Rule, Span,
-        copy::{DeletedKeys, FetchedBatch, ForeignRecords, LateRecords, Owed},
+        copy::{DeletedKeys, FetchedBatch, ForeignRecords, LateRecords, Owed, Searched},
         standby::Delivered,
         synchronous::RecentBatches,
     },
     observe::replication::Discarded,
 };
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use tokio::{sync::oneshot, time::timeout};
+use uuid::Uuid;
 
 /// Partitions that share one hold. Each takes two or three requests of it.
 const HELD: usize = 16;
@@ -30,6 +31,26 @@ struct Deliverer {
     link: Arc<Link>,
     active: Brokers,
     standby: Brokers,
+    /// Of the partitions that need a further pass.
+    searches: BTreeMap<TopicPartition, Search>,
+}
+
+/// What a pass leaves to the next one.
+struct Search {
+    searched: Searched,
+    premises: Premises,
+    /// It holds for the late records from this number on.
+    from: i64,
+}
+
+/// If one of these changes, the log may have other records at the offsets that were searched, or they mean something else.
+#[derive(Clone, Copy, PartialEq)]
+struct Premises {
+    open: Span,
+    ids: Option<[Uuid; 2]>,
+    epoch: i32,
+    is_table: bool,
+    tail: Option<(u32, i64)>,
 }
 
 /// The late records of a partition on their way.
@@ -41,19 +62,18 @@ struct Delivery {
     /// The offset at which that cluster's log begins.
     start: i64,
     order: Order,
+    searched: Searched,
+    premises: Premises,
     /// The producers of a waiting topic resend these batches only after the delivery.
     batches: Vec<Fact>,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
+    let [active, standby] = [&link.source, &link.target].map(Brokers::new);
+    let mut deliverer = Deliverer { link: link.clone(), active, standby, searches: BTreeMap::new() };
     loop {
         link.late.notified().await;
         let _alone = link.around.delivering.lock().await;
-        let mut deliverer = Deliverer {
-            active: Brokers::new(&link.source),
-            standby: Brokers::new(&link.target),
-            link: link.clone(),
-        };
         let all = Vec::from_iter(
             link.partitions().iter_mut().filter_map(|(log, known)| Some((log.clone(), *known.order.take()?))),
         );
@@ -63,7 +83,7 @@ pub(super) async fn run(link: Arc<Link>) {
                 Ok(delivery) if order.is_table && delivery.records.count() > 0 && Rule::Hold.holds() => {
                     tables.push(delivery);
                 }
-                Ok(delivery) => link.give_back(&log, deliverer.write(&delivery, None).await),
+                Ok(delivery) => link.give_back(&log, deliverer.write(delivery, None).await),
                 Err(fault) => link.give_back(&log, Err(fault)),
             }
             if tables.len() >= HELD
@@ -73,6 +93,9 @@ pub(super) async fn run(link: Arc<Link>) {
             }
         }
         deliverer.write_tables(tables).await;
+        deliverer.active.close();
+        deliverer.standby.close();
+        deliverer.searches.retain(|log, search| *link.log(log).open() == search.premises.open);
     }
 }
 
@@ -80,6 +103,7 @@ impl Deliverer {
     /// Reads the late records, and compares them with all that the active cluster has got since.
     async fn prepare(&mut self, log: &TopicPartition, order: Order) -> Result<Delivery, Fault> {
         let Order { place, tail, is_table, .. } = order;
+        let (searched, premises) = self.take_search(log, &order);
         let ids = self.link.around.producers.as_ref().map(|producers| producers.ids).unwrap_or_default();
         let mut records: Box<dyn Owed> = match tail {
             Some(tail) => Box::new(ForeignRecords::new(place, tail, is_table)),
@@ -121,12 +145,26 @@ impl Deliverer {
         });
         let compared = records.compared_from(spans.open().first).min(kept.map_or(OPEN, |kept| kept.first));
         let batches = term.map(|term| taken.seal(term)).unwrap_or_default();
-        let mut delivery = Delivery { log: log.clone(), compared, records, start, order, batches };
+        let mut delivery =
+            Delivery { log: log.clone(), compared, records, start, order, searched, premises, batches };
         self.compare(&mut delivery).await?;
         if let Some(history) = order.history.filter(|_| delivery.records.count() > 0) {
             self.drop_deleted(&mut delivery, history, end).await?;
         }
         Ok(delivery)
+    }
+
+    /// What earlier passes have searched, if that still holds.
+    fn take_search(&mut self, log: &TopicPartition, order: &Order) -> (Searched, Premises) {
+        let premises = Premises {
+            open: order.open,
+            ids: self.link.topic_ids(&log.0),
+            epoch: self.link.source.leader_epoch(log),
+            is_table: order.is_table,
+            tail: order.tail.map(|tail| (tail.tag, tail.first)),
+        };
+        let holds = |search: &Search| search.premises == premises && search.from <= order.place.first;
+        (self.searches.remove(log).filter(holds).map(|search| search.searched).unwrap_or_default(), premises)
     }
 
     /// What stands for the term of a waiting topic's late batches. With a third cluster that is not certain.
@@ -179,6 +217,14 @@ impl Deliverer {
                 next = self.compare_on_standby(delivery, rest).await?;
                 continue;
             }
+            let is_open = rest.end == OPEN && *log.open() == delivery.premises.open;
+            if is_open
+                && let unread = delivery.searched.next(rest.real)
+                && unread > rest.real
+            {
+                next = rest.number(unread);
+                continue;
+            }
             let [stable, end] = ends.unwrap_or([OPEN; 2]);
             if rest.real >= end {
                 break;
@@ -195,6 +241,9 @@ impl Deliverer {
             }
             if batches.is_empty() && ends.is_some() {
                 return Err(self.link.source.transient("its records cannot be read"));
+            }
+            if is_open && is_decided {
+                delivery.searched.note(rest.real, &batches, |batch| delivery.records.relevance(batch));
             }
             ends.get_or_insert([fetched.stable, fetched.end]);
             next = rest.number(batches.last().map_or(rest.real, FetchedBatch::end));
@@ -224,26 +273,23 @@ impl Deliverer {
         let (reply, held) = oneshot::channel();
         (self.link.around.ask)(Request::Hold(reply));
         let hold = timeout(COPY_REQUEST, held).await.ok().and_then(Result::ok);
-        for mut delivery in tables {
+        for delivery in tables {
+            let log = delivery.log.clone();
             let outcome = match &hold {
-                Some(hold) => self.write_held(&mut delivery, hold).await,
+                Some(hold) => self.write_held(delivery, hold).await,
                 None => Err(not_held()),
             };
-            self.link.give_back(&delivery.log, outcome);
+            self.link.give_back(&log, outcome);
         }
     }
 
-    async fn write_held(&mut self, delivery: &mut Delivery, hold: &Hold) -> Result<(), Fault> {
-        tokio::time::timeout_at(hold.until, self.compare(delivery)).await.map_err(|_| not_held())??;
+    async fn write_held(&mut self, mut delivery: Delivery, hold: &Hold) -> Result<(), Fault> {
+        tokio::time::timeout_at(hold.until, self.compare(&mut delivery)).await.map_err(|_| not_held())??;
         self.write(delivery, Some(hold)).await
     }
 
-    async fn write(
-        &mut self,
-        Delivery { log, records, order, batches, .. }: &Delivery,
-        hold: Option<&Hold>,
-    ) -> Result<(), Fault> {
-        let link = &self.link;
+    async fn write(&mut self, delivery: Delivery, hold: Option<&Hold>) -> Result<(), Fault> {
+        let (link, Delivery { log, records, order, batches, .. }) = (&self.link, &delivery);
         if records.count() > 0 && link.log(log).can_be_cut() {
             // After a cut these records would count as the delivery of earlier ones too.
             cuts::exclude(link, log, self.active.present_epoch(log).await?)?;
@@ -289,6 +335,10 @@ impl Deliverer {
                 link.now(),
             );
         });
+        if end < order.place.number(order.place.end) {
+            let Delivery { log, searched, premises, .. } = delivery;
+            self.searches.insert(log, Search { searched, premises, from: end });
+        }
         Ok(())
     }
 }

@@ -10,7 +10,11 @@ pub const COPY_PLAIN_BATCH: usize = 64 << 20;
 pub const COPY_WINDOW: usize = 5;
 /// Bytes that one Fetch reads of a partition, and the most that is merged into one batch.
 pub const COPY_PARTITION_BYTES: usize = 1 << 20;
-/// Bytes of all fetches for one standby. The pairs of brokers share them, and hold about as much again as batches to write.
+/// Up to so many lanes of one standby are opened although their pair of brokers has one. Each has two connections.
+pub const COPY_LANES: usize = 32;
+/// Partitions of a synchronous lane while further lanes may be opened. Each acknowledgement waits for a Fetch that names all of them.
+pub const COPY_LANE_PARTITIONS: usize = 32;
+/// Bytes of all fetches for one standby. Its lanes share them, and hold about as much again as batches to write.
 pub const COPY_FETCH_BYTES: usize = 32 << 20;
 /// The longest gap that is filled in a copy without a closed place. Each place doubles it, so 10¹⁰ offsets have at most 24 places.
 pub const COPY_FILLED_GAP: i64 = 1_024;
@@ -18,6 +22,10 @@ pub const COPY_FILLED_GAP: i64 = 1_024;
 pub const COPY_FILLERS: i64 = 100_000;
 /// Plain bytes of late records that are read before they are delivered.
 pub const COPY_LATE_BYTES: usize = 16 << 20;
+/// Ranges of a log that each pass of a delivery reads again. The last one takes in all further ones. 4 KiB.
+pub const COPY_SEARCHED_RANGES: usize = 256;
+/// Producers whose first batches a delivery tells from their others. All batches of further ones are read again. About 40 KiB.
+pub const COPY_SEARCHED_PRODUCERS: usize = 1_024;
 /// A log with no more offsets needs no first copy. After an early failover its records are late, like any others.
 pub const COPY_SHORT_HISTORY: i64 = 10_000;
 /// The longest time for a request of the copier, with its connection.

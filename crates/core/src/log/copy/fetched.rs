@@ -1,5 +1,6 @@
 //! What a Fetch has returned of one partition: its batches, and which of them are committed.
 
+use super::run::Run;
 use crate::limits::COPY_PLAIN_BATCH;
 use bytes::Bytes;
 use pointsman_wire::{
@@ -104,6 +105,13 @@ impl Fetched {
         self.batches().unwrap_or_default().iter().any(|batch| batch.header.is_transactional())
     }
 
+    /// The bytes of its batches with a codec.
+    pub fn compressed_bytes(&self) -> usize {
+        let batches = self.batches().unwrap_or_default();
+        let compressed = batches.iter().filter(|batch| !matches!(batch.codec(), Ok(Codec::None)));
+        compressed.map(|batch| batch.bytes.len()).sum()
+    }
+
     /// Drops the first batch of a transaction that reaches beyond this offset, and all behind it.
     pub fn cut_transactions(&mut self, end: i64) {
         let Ok(batches) = self.batches() else { return };
@@ -127,6 +135,12 @@ impl FetchedBatch<'_> {
     /// The offset after its last one.
     pub fn end(&self) -> i64 {
         self.header.last_offset().saturating_add(1)
+    }
+
+    /// Whether an idempotent client has written it outside of a transaction.
+    pub fn is_idempotent(&self) -> bool {
+        let producer = self.header.producer_id;
+        producer >= 0 && !self.header.is_transactional() && !Run::is_of_copier(producer)
     }
 
     /// Whether it is the marker of a commit. The key of a control record has a length, a version and a type.

@@ -6,6 +6,7 @@ use super::{
     fetched::{BadBatch, FetchedBatch},
     late::{Late, LateRecords, Owed, SKEW_MS, Writer, batches},
     run::{self, Run},
+    searched::Relevance,
 };
 use crate::log::{Rule, Span};
 use bytes::Bytes;
@@ -201,6 +202,11 @@ impl Owed for ForeignRecords {
             }
             Ok(())
         })
+    }
+
+    fn relevance(&self, batch: &FetchedBatch<'_>) -> Relevance {
+        let is_own = run::foreign_count(&batch.header, self.tail.tag).is_some();
+        if is_own || !batch.is_committed { Relevance::None } else { Relevance::Always }
     }
 
     fn is_settled(&self) -> bool {

@@ -9,6 +9,7 @@ use super::{
     pack::Merger,
     resent::ResentBatches,
     run,
+    searched::Relevance,
 };
 use crate::{
     limits::COPY_LATE_BYTES,
@@ -51,6 +52,9 @@ pub trait Owed: Send + Sync {
 
     /// Takes the next batch of the log, and the part of a span that it was read for.
     fn compare(&mut self, batch: &FetchedBatch<'_>, span: &Span) -> Result<(), BadBatch>;
+
+    /// What a compared batch of the open span means for the records from [`end`](Self::end) on.
+    fn relevance(&self, batch: &FetchedBatch<'_>) -> Relevance;
 
     /// Whether no further batch of the log can change anything.
     fn is_settled(&self) -> bool;
@@ -215,12 +219,14 @@ impl LateRecords {
         }
     }
 
+    fn is_lacking(&self, number: i64) -> bool {
+        number >= self.delivered && !self.returned.contains(&number)
+    }
+
     fn due(&self) -> Vec<&Late> {
         let last: Option<BTreeSet<i64>> = self.keys.as_ref().map(|keys| keys.values().copied().collect());
         let is_due = |late: &&Late| {
-            late.number >= self.delivered
-                && !self.returned.contains(&late.number)
-                && last.as_ref().is_none_or(|last| last.contains(&late.number))
+            self.is_lacking(late.number) && last.as_ref().is_none_or(|last| last.contains(&late.number))
         };
         self.records.iter().filter(is_due).collect()
     }
@@ -317,8 +323,23 @@ impl Owed for LateRecords {
         self.end()
     }
 
+    fn relevance(&self, batch: &FetchedBatch<'_>) -> Relevance {
+        if !batch.is_committed || run::late_end(&batch.header).is_some_and(|end| end <= self.end()) {
+            Relevance::None
+        } else if self.keys.is_some() || Run::is_of_copier(batch.header.producer_id) {
+            Relevance::Always
+        } else if batch.is_idempotent() {
+            Relevance::IfResent
+        } else {
+            Relevance::None
+        }
+    }
+
     fn is_settled(&self) -> bool {
-        self.count() == 0
+        match &self.keys {
+            Some(keys) => !keys.values().any(|number| self.is_lacking(*number)),
+            None => !self.records.iter().rev().any(|late| self.is_lacking(late.number)),
+        }
     }
 
     fn has_key(&self, key: &[u8]) -> bool {

@@ -9,6 +9,7 @@ mod late;
 mod pack;
 mod resent;
 mod run;
+mod searched;
 #[cfg(test)]
 mod tests;
 mod unstable;
@@ -22,4 +23,5 @@ pub use foreign::{Discards, ForeignRecords, ForeignTail};
 pub use late::{LateRecords, Owed, Writer};
 pub use pack::{Batch, Packed, Packing};
 pub use run::{Cursor, Run};
+pub use searched::{Relevance, Searched};
 pub use unstable::{ReplayedBatch, Unstable};

@@ -1,6 +1,6 @@
 //! Late batches whose acknowledgement was lost. Their idempotent producer has written them to the active cluster itself.
 
-use super::{fetched::FetchedBatch, run::Run};
+use super::fetched::FetchedBatch;
 use crate::log::Rule;
 use std::{collections::BTreeMap, fmt, ops::Range};
 
@@ -32,11 +32,9 @@ impl ResentBatches {
         self.late.remove(&self.key(batch)?)
     }
 
-    fn key(&self, FetchedBatch { header, bytes, .. }: &FetchedBatch<'_>) -> Option<Key> {
-        let is_idempotent =
-            header.producer_id >= 0 && !header.is_transactional() && !Run::is_of_copier(header.producer_id);
-        let producer =
-            self.producers.as_ref().filter(|_| is_idempotent && Rule::Resend.holds())?(header.producer_id);
+    fn key(&self, batch @ FetchedBatch { header, bytes, .. }: &FetchedBatch<'_>) -> Option<Key> {
+        let producers = self.producers.as_ref().filter(|_| batch.is_idempotent() && Rule::Resend.holds());
+        let producer = producers?(header.producer_id);
         Some((
             producer,
             header.producer_epoch,

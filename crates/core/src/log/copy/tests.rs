@@ -4,6 +4,7 @@ mod journal;
 mod late;
 mod packing;
 mod runs;
+mod searched;
 mod unstable;
 
 use super::*;

@@ -6,10 +6,7 @@ use crate::{
     Now, TopicPartition,
     fleet::facts::{BatchSource, CopiedBatch, Fact},
     limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
-    log::{
-        ClusterId, Span,
-        copy::{Fetched, Run},
-    },
+    log::{ClusterId, Span, copy::Fetched},
 };
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::{cmp::Reverse, collections::BTreeMap, ops::Range, sync::Mutex};
@@ -51,11 +48,8 @@ impl RecentBatches {
         now: Now,
     ) -> bool {
         let (batches, mut table) = (fetched.batches().unwrap_or_default(), lock(&self.table));
-        for header in batches.iter().map(|batch| batch.header) {
-            let is_idempotent = header.producer_id >= 0
-                && !header.is_transactional()
-                && !Run::is_of_copier(header.producer_id);
-            if is_idempotent && (span.real..span.end).contains(&header.base_offset) {
+        for header in batches.iter().filter(|batch| batch.is_idempotent()).map(|batch| batch.header) {
+            if (span.real..span.end).contains(&header.base_offset) {
                 let entry = table.entry((term, header.producer_id, partition.clone()));
                 let count = header.last_offset_delta.saturating_add(1);
                 entry.add((
