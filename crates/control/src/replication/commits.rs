@@ -11,7 +11,7 @@ mod write;
 pub(super) use plan::{Plan, entry};
 
 use super::link::{CommitNews, Fault, Link, Request, View};
-use crate::kafka::Coordinators;
+use crate::kafka::{ByGroup, Coordinators};
 use pointsman_core::{
     Now, TopicPartition,
     fleet::facts::Fact,
@@ -28,6 +28,7 @@ use std::{
 };
 use tokio::time::timeout;
 use turn::{Blockers, Group, Turn};
+use write::write_each;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two lists of all groups. That also renews entries which have expired on the standby.
@@ -36,6 +37,10 @@ const LIST_INTERVAL: Duration = Duration::from_secs(30);
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 /// Idle groups in one round, so that running ones do not wait for all of them.
 const IDLE_ROUND: usize = 200;
+/// Groups that share their requests. The more there are, the older are the reads at the time of the write.
+const TOGETHER: usize = 128;
+/// A group with new positions gets each round for so long. That outlasts a list, so the turns go on although no session has seen the group.
+const MOVING: Duration = Duration::from_secs(45);
 
 struct Follower {
     link: Arc<Link>,
@@ -114,13 +119,15 @@ impl Follower {
             let before = std::mem::replace(&mut self.pass.owed_before, before);
             let mut due = self.due(&view, is_awaited).await;
             due.extend(owed.iter().map(|group| Box::from(&**group)));
-            for group in due {
-                let (is_up, owed) = (link.view().up.contains(&link.source.id), owed.get(&*group));
-                if is_up
-                    && self.turn(group, &mut news).await
-                    && let Some(group) = owed
-                {
-                    link.journal.note_paid(group.clone(), before);
+            for groups in Vec::from_iter(due).chunks(TOGETHER) {
+                let done = self.plain_turns(groups).await;
+                for group in groups {
+                    let is_up = link.view().up.contains(&link.source.id);
+                    if (done.contains(&**group) || (is_up && self.turn(group, &mut news).await))
+                        && let Some(group) = owed.get(&**group)
+                    {
+                        link.journal.note_paid(group.clone(), before);
+                    }
                 }
             }
             if link.is_up() && self.pass.is_list_whole && !has_returned.load(Ordering::Relaxed) {
@@ -137,6 +144,8 @@ impl Follower {
     async fn due(&mut self, view: &View, is_awaited: bool) -> BTreeSet<Box<str>> {
         let (link, copies) = (self.link.clone(), self.copied_partitions());
         let mut due = BTreeSet::from_iter(link.around.groups.alive());
+        let is_moving = |group: &Group| group.moved_at.is_some_and(|at| link.now() < at + MOVING);
+        due.extend(self.groups.iter().filter(|(_, group)| is_moving(group)).map(|(name, _)| name.clone()));
         self.pass.copies = self.pass.copies.min(copies);
         if self.pass.listed.is_empty() && (link.now() >= self.pass.list_at || copies > self.pass.copies) {
             self.list(copies).await;
@@ -147,6 +156,7 @@ impl Follower {
             due.extend(gone.map(|(name, _)| name.clone()));
         }
         let Pass { listed, retried, .. } = &mut self.pass;
+        listed.retain(|group| !due.contains(group));
         due.extend(listed.drain(listed.len().saturating_sub(IDLE_ROUND)..));
         if link.is_up() {
             due.extend(
@@ -182,10 +192,39 @@ impl Follower {
         (pass.is_list_whole, pass.list_at) = (on_source && on_target, link.now() + pause);
     }
 
-    /// Returns whether it has succeeded.
-    async fn turn(&mut self, group: Box<str>, news: &mut CommitNews) -> bool {
+    /// The turns that only copy commits, with shared requests. Returns their groups. After any fault the others get a turn of their own.
+    async fn plain_turns(&mut self, names: &[Box<str>]) -> BTreeSet<Arc<str>> {
         let Self { link, source, target, groups, .. } = self;
-        let (plan, known) = (Plan::new(link, &group), groups.entry(group.clone()).or_default());
+        let is_sound = |name: &&Box<str>| groups.get(*name).is_none_or(|known| known.fault.is_none());
+        let sound = names.iter().filter(|name| link.is_up() && is_sound(name));
+        let plans = Vec::from_iter(sound.map(|name| Plan::new(link, name)));
+        // In the order of `Turn::run`.
+        let found = target.committed_each(plans.iter().map(|plan| plan.group.into())).await;
+        let present = source.committed_each(found.keys().cloned()).await;
+        let (mut writes, mut done, corrected) = (ByGroup::new(), BTreeSet::new(), &mut Vec::new());
+        for plan in &plans {
+            let Some((name, present)) = present.get_key_value(plan.group) else { continue };
+            let known = groups.entry(plan.group.into()).or_default();
+            let mut turn = Turn { plan, known, source, target, corrected, postponed: BTreeMap::new() };
+            match turn.plain_writes(present, &found[name]) {
+                Some(commits) if commits.is_empty() => drop(done.insert(name.clone())),
+                Some(commits) => drop(writes.insert(name.clone(), commits)),
+                None => {}
+            }
+        }
+        done.extend(write_each(target, link, writes).await);
+        for plan in plans.iter().filter(|plan| done.contains(plan.group)) {
+            let known = groups.entry(plan.group.into()).or_default();
+            Turn { plan, known, source, target, corrected, postponed: BTreeMap::new() }
+                .end_plain(&present[plan.group]);
+        }
+        done
+    }
+
+    /// Returns whether it has succeeded.
+    async fn turn(&mut self, group: &str, news: &mut CommitNews) -> bool {
+        let Self { link, source, target, groups, .. } = self;
+        let (plan, known) = (&Plan::new(link, group), groups.entry(group.into()).or_default());
         let fault = Box::pin(
             Turn { plan, known, source, target, corrected: &mut news.corrected, postponed: BTreeMap::new() }
                 .run(),
@@ -199,8 +238,8 @@ impl Follower {
             }
             Some(Fault::Transient(why)) => {
                 tracing::debug!(cluster, %group, "the commits are copied later: {why}");
-                source.forget(&group);
-                target.forget(&group);
+                source.forget(group);
+                target.forget(group);
             }
             _ => {}
         }

@@ -87,6 +87,22 @@ impl Coordinators {
         Ok(all)
     }
 
+    /// The same for many groups. Those with a fault are left out.
+    pub(crate) async fn committed_each(
+        &mut self,
+        groups: impl Iterator<Item = Arc<str>>,
+    ) -> ByGroup<Commits> {
+        let mut asked = ByGroup::new();
+        asked.extend(groups.map(|group| (group, Commits::new())));
+        let mut found = ByGroup::new();
+        for (group, answer) in self.call(Call::Read(false), asked).await.unwrap_or_default() {
+            let Ok(mut commits) = answer else { continue };
+            commits.retain(|_, commit| commit.offset >= 0);
+            found.insert(group, commits);
+        }
+        found
+    }
+
     pub(crate) async fn read(
         &mut self,
         groups: &[Arc<str>],

@@ -38,6 +38,8 @@ pub(super) struct Group {
     /// Its offsets without a stamp on the standby, as first seen. One that has changed since belongs to a consumer that reads there.
     unstamped: BTreeMap<TopicPartition, i64>,
     pub(super) members: Blockers,
+    /// When a turn has last found new positions. No session of this instance may have seen its commits.
+    pub(super) moved_at: Option<Now>,
     /// Why its last turn has failed.
     pub(super) fault: Option<Fault>,
 }
@@ -53,7 +55,7 @@ pub(super) enum Blockers {
 }
 
 pub(super) struct Turn<'a> {
-    pub(super) plan: Plan<'a>,
+    pub(super) plan: &'a Plan<'a>,
     pub(super) known: &'a mut Group,
     pub(super) source: &'a mut Coordinators,
     pub(super) target: &'a mut Coordinators,
@@ -70,6 +72,15 @@ struct Writes {
     /// For the standby, if the active cluster refuses its part.
     originals: Commits,
     has_conflict: bool,
+}
+
+impl Blockers {
+    /// No member has kept the standby from taking a write.
+    fn note_write(&mut self) {
+        if let Self::Since(_) = self {
+            *self = Self::None;
+        }
+    }
 }
 
 impl Group {
@@ -95,7 +106,7 @@ impl Group {
 impl Turn<'_> {
     /// While the standby is down, this only notes what it misses.
     pub(super) async fn run(mut self) -> Result<(), Fault> {
-        let Plan { link, group, .. } = self.plan;
+        let Plan { link, group, .. } = *self.plan;
         self.known.unsettled = None;
         // A reset reaches the active cluster first, so in this order it is not undone.
         let found = match link.is_up() {
@@ -112,10 +123,7 @@ impl Turn<'_> {
         for (log, number) in missed.into_iter().filter(|(log, _)| self.known.outdated.contains(log)) {
             self.plan.published.note_missed(link.target.id, group, Some(log), number);
         }
-        let position = |log: &TopicPartition| {
-            Some((log.clone(), self.plan.position(log, link.source.id, present.get(log))?))
-        };
-        self.known.positions = present.keys().filter_map(position).collect();
+        self.note_positions(&present);
         if self.postponed.is_empty() {
             return outcome;
         }
@@ -125,15 +133,58 @@ impl Turn<'_> {
         outcome.and(Err(link.source.transient("a partition with a deleted commit has no leader")))
     }
 
+    /// The commits for the standby, if writing them is all that this turn has to do. Otherwise it has to [run](Self::run).
+    pub(super) fn plain_writes(&mut self, present: &Commits, found: &Commits) -> Option<Commits> {
+        let Plan { link, group, .. } = *self.plan;
+        if !self.plan.corrections.is_empty()
+            || !self.known.positions.iter().all(|(log, _)| present.contains_key(log))
+            || !self.resets(present).is_empty()
+            || gate::has_offsets(link, group)
+            || link.around.members.placeholder(&link.target.cluster.name, group).is_some()
+        {
+            return None;
+        }
+        let Writes { standby, active, has_conflict, .. } = self.steps(present, found);
+        let deletes = standby.values().any(|commit| commit.offset < 0);
+        (active.is_empty() && !has_conflict && !deletes && Rule::Offsets.holds()).then_some(standby)
+    }
+
+    /// The standby has taken the [plain writes](Self::plain_writes).
+    pub(super) fn end_plain(mut self, present: &Commits) {
+        self.known.members.note_write();
+        self.known.outdated.clear();
+        self.note_positions(present);
+    }
+
+    fn note_positions(&mut self, present: &Commits) {
+        let link = self.plan.link;
+        let position = |log: &TopicPartition| {
+            Some((log.clone(), self.plan.position(log, link.source.id, present.get(log))?))
+        };
+        let positions = Vec::from_iter(present.keys().filter_map(position));
+        if !self.known.is_empty() && positions != self.known.positions {
+            self.known.moved_at = Some(link.now());
+        }
+        self.known.positions = positions;
+    }
+
     /// The deletions and resets on the active cluster since the last turn. No session has seen direct ones, or an expiry.
     async fn observe(&mut self, present: &Commits) -> Vec<(TopicPartition, Option<i64>)> {
-        let Plan { link, group, .. } = self.plan;
+        let Plan { link, group, .. } = *self.plan;
         let gone = self.known.positions.iter().filter(|(log, _)| !present.contains_key(log));
         let (gone, mut missed) = (gone.cloned().collect(), Vec::new());
         for log in self.deleted(gone).await {
             link.around.groups.forget_partition(group, &log.0, log.1);
+            self.known.outdated.insert(log.clone());
             missed.push((log, None));
         }
+        missed.extend(self.resets(present).into_iter().map(|(log, number)| (log, Some(number))));
+        missed
+    }
+
+    /// The commits that have gone back since the last turn, with their numbers. They and direct commits outdate those of the standby.
+    fn resets(&mut self, present: &Commits) -> Vec<(TopicPartition, i64)> {
+        let (link, mut resets) = (self.plan.link, Vec::new());
         for (log, before) in &self.known.positions {
             let commit = present.get(log);
             let Some((entry, number)) =
@@ -142,19 +193,19 @@ impl Turn<'_> {
                 continue;
             };
             if number < *before && entry.stamp.is_none_or(|stamp| stamp.home) {
-                missed.push((log.clone(), Some(number)));
+                resets.push((log.clone(), number));
             } else if number > *before && entry.stamp.is_none() {
                 self.known.outdated.insert(log.clone());
             }
         }
-        self.known.outdated.extend(missed.iter().map(|(log, _)| log.clone()));
-        missed
+        self.known.outdated.extend(resets.iter().map(|(log, _)| log.clone()));
+        resets
     }
 
     /// The partitions whose commit at this number was deleted. Commits also vanish with their topic or its disks, and a cluster that has lost its
     /// data must empty no copy.
     async fn deleted(&mut self, mut gone: BTreeMap<TopicPartition, i64>) -> Vec<TopicPartition> {
-        let Plan { link, published, .. } = &self.plan;
+        let Plan { link, published, .. } = self.plan;
         let topology = link.source.cluster.topology.load();
         gone.retain(|(topic, index), _| {
             let partitions = topology.topics.get(topic).map_or(0, |topic| topic.partitions.len());
@@ -169,7 +220,7 @@ impl Turn<'_> {
 
     /// Repeats on the active cluster what it has missed as a standby. A running group could commit at the same moment, so it is left alone.
     async fn correct_source(&mut self, present: &Commits) {
-        let Plan { link, group, .. } = self.plan;
+        let Plan { link, group, .. } = *self.plan;
         if !self.plan.corrections.contains_key(&link.source.id) {
             return;
         }
@@ -230,7 +281,7 @@ impl Turn<'_> {
     }
 
     fn steps(&mut self, present: &Commits, found: &Commits) -> Writes {
-        let Plan { link, group, .. } = self.plan;
+        let Plan { link, group, .. } = *self.plan;
         let (mut writes, mut unsettled) = (Writes::default(), BTreeSet::new());
         let is_running = link.around.groups.is_running(group);
         let reads_standby =
@@ -286,13 +337,11 @@ impl Turn<'_> {
     }
 
     async fn write_target(&mut self, writes: &Commits, found: &Commits) -> Result<(), Fault> {
-        let Plan { link, group, .. } = self.plan;
+        let Plan { link, group, .. } = *self.plan;
         let answer =
             if writes.is_empty() { Ok(()) } else { write(self.target, link, group, writes.clone()).await? };
         if !matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
-            if let Blockers::Since(_) = self.known.members {
-                self.known.members = Blockers::None;
-            }
+            self.known.members.note_write();
             return link.target.part(Some(answer));
         }
         if link.view().serving.contains(&link.target.id) {
@@ -323,7 +372,7 @@ impl Turn<'_> {
     ///
     /// `may_be_direct`: a commit there has no stamp. A consumer that bypasses Pointsman would rejoin at the copied position, and skip records.
     async fn unblock(&mut self, may_be_direct: bool) -> Result<(), Fault> {
-        let Plan { link, group, .. } = self.plan;
+        let Plan { link, group, .. } = *self.plan;
         let (members, standby) = (&link.around.members, &link.target.cluster.name);
         let since = match self.known.members {
             Blockers::Removed => return Ok(()),

@@ -1,12 +1,13 @@
-//! The write of one group's commits and deletions.
+//! The writes of commits and deletions.
 
 use crate::{
     kafka::{
-        CallError, Coordinators,
+        ByGroup, Call, CallError, Coordinators,
         admin::groups::{Commit, Commits},
     },
     replication::link::{Fault, Link},
 };
+use std::sync::Arc;
 
 /// Stands for the deletion of a commit. Consumers take it for none.
 pub(super) const DELETED: Commit = Commit { offset: -1, metadata: String::new() };
@@ -38,4 +39,18 @@ pub(super) async fn write(
         })
     })
     .await
+}
+
+/// Writes the commits of many groups without a member's name. Returns the groups whose coordinator has taken them.
+pub(super) async fn write_each(
+    coordinators: &mut Coordinators,
+    link: &Link,
+    commits: ByGroup<Commits>,
+) -> Vec<Arc<str>> {
+    if commits.is_empty() {
+        return Vec::new();
+    }
+    let _writing = link.begin_write().await;
+    let answers = coordinators.call(Call::Write, commits).await.unwrap_or_default();
+    answers.into_iter().filter_map(|(group, answer)| answer.is_ok().then_some(group)).collect()
 }

@@ -35,7 +35,18 @@ pub(in crate::replication) async fn await_records(
     link.journal.read(|journal| short(journal, &link.journal.round.borrow()))
 }
 
-/// The same for the positions of a group, as just read. Returns whether they may be copied.
+/// Whether [`await_offsets`] may have to wait for a group.
+pub(in crate::replication) fn has_offsets(link: &Link, group: &str) -> bool {
+    let has_group = |manifest: &Manifest| manifest.offsets.contains_key(group);
+    let is_new = || {
+        let seen = link.journal.round.borrow().commits;
+        link.commits_after(seen).0.iter().any(|manifest| has_group(manifest))
+    };
+    let is_withheld = |journal: &Journal| journal.withheld.iter().any(|commit| has_group(&commit.manifest));
+    link.has_manifests && (is_new() || link.journal.read(is_withheld))
+}
+
+/// As [`await_records`] for the positions of a group, as just read. Returns whether they may be copied.
 pub(in crate::replication) async fn await_offsets(
     link: &Link,
     group: &str,
