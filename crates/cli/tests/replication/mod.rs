@@ -30,6 +30,7 @@ mod routes;
 mod scattered;
 mod settings;
 mod shared_clusters;
+mod size;
 mod switches;
 mod synchronous;
 mod topics;

@@ -62,7 +62,7 @@ impl Written {
     }
 }
 
-/// Returns the results in the same order. Unless `is_small`, it packs on another thread, so that no probe waits for a codec.
+/// Returns the results in the same order. Unless `is_small`, it packs on another thread, so that no other task waits for a codec.
 pub(crate) async fn pack(
     fetches: Vec<Unpacked>,
     is_small: bool,

@@ -1,28 +1,31 @@
-//! A lane copies the partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
+//! A lane copies partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
+
+mod roster;
 
 use super::{
     driver::{self, Addressed, Unpacked, Written},
     journal::gate,
-    link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, free_later},
+    link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, Side, free_later},
 };
 use crate::kafka::{Brokers, CallError};
 use pointsman_core::{
     Now, TopicPartition,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
     log::{
-        self, ClusterId, OPEN, Places, Rule, Span,
+        self, OPEN, Places, Rule, Span,
         copy::{Cursor, Fetched, Packed, Packing},
         standby::Policy,
     },
     support::error::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
+use roster::{Exit, Kind, Roster, Route};
 use std::{
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{runtime::Handle, time::sleep};
 use uuid::Uuid;
 
 /// How long a Fetch waits for records. Another partition joins the lane only after it.
@@ -34,22 +37,16 @@ const IDLE_AFTER: Duration = Duration::from_secs(30);
 pub(super) const FIRST_IDLE_AFTER: Duration = Duration::from_secs(2);
 /// Time between two checks of the idle partitions, unless a topology changes.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
-/// More bytes are packed on a thread of their own, so that no probe waits.
+/// More compressed bytes are packed on a thread of their own, so that no other lane waits for a codec.
 const PACKED_INLINE: usize = 128 << 10;
+/// A partition that returns so many bytes from one Fetch has a backlog.
+const BACKLOG: usize = COPY_PARTITION_BYTES / 4;
 
-/// The lanes of a copier, by the cluster that they read, the node ids of their brokers, and their kind.
-#[derive(Default)]
-pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], Kind), Entrance>);
+/// The lanes of a copier.
+#[derive(Clone, Default)]
+pub(super) struct Lanes(Arc<Roster<(TopicPartition, Copying)>>);
 
-/// No partition waits for one of another kind.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Kind {
-    is_synchronous: bool,
-    /// Its topic has had a transaction.
-    is_transactional: bool,
-}
-
-type Entrance = mpsc::UnboundedSender<(TopicPartition, Copying)>;
+type Arrivals = Exit<(TopicPartition, Copying)>;
 
 /// A partition in a lane.
 pub(super) struct Copying {
@@ -116,9 +113,9 @@ impl Copying {
 
 struct Lane {
     link: Arc<Link>,
+    lanes: Lanes,
     nodes: [i32; 2],
     kind: Kind,
-
     source: Brokers,
     target: Brokers,
     partitions: BTreeMap<TopicPartition, Copying>,
@@ -134,12 +131,7 @@ struct Lane {
 }
 
 impl Lanes {
-    pub(super) fn add(
-        &mut self,
-        link: &Arc<Link>,
-        log: &TopicPartition,
-        copying: Copying,
-    ) -> Result<(), Fault> {
+    pub(super) fn add(&self, link: &Arc<Link>, log: &TopicPartition, copying: Copying) -> Result<(), Fault> {
         let holder = link.side(copying.rest.cluster)?;
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
         let (kind, batch_bytes) = (copying.kind(link, &log.0), Some(copying.packing.batch_bytes));
@@ -150,27 +142,30 @@ impl Lanes {
         link.activity().note_seen(&log.0, log.1, copying.cursor.offset);
         copying.mark(link, log);
         link.journal.note_copy(log);
-        let lane = self.0.entry((holder.id, nodes, kind)).or_insert_with(|| {
-            let (sender, added) = mpsc::unbounded_channel();
-            let (source, target) = (Brokers::new(&holder), Brokers::new(&link.target));
-            let lane = Lane {
-                link: link.clone(),
-                nodes,
-                kind,
+        let route = Route { holder: holder.id, nodes, kind };
+        self.0
+            .add(route, (log.clone(), copying))
+            .into_iter()
+            .for_each(|new| self.start(link, &holder, route, new));
+        Ok(())
+    }
 
-                source,
-                target,
-                partitions: BTreeMap::new(),
-                idle: BTreeMap::new(),
-                idle_compared: 0,
-                idle_due: Now::ZERO,
-                checked: Default::default(),
-                published: Default::default(),
-            };
-            link.around.tasks.spawn(lane.run(added));
-            sender
-        });
-        lane.send((log.clone(), copying)).map_err(|_| Fault::Transient("the copier has ended".into()))
+    fn start(&self, link: &Arc<Link>, holder: &Side, Route { nodes, kind, .. }: Route, arrivals: Arrivals) {
+        let lane = Lane {
+            link: link.clone(),
+            lanes: self.clone(),
+            nodes,
+            kind,
+            source: Brokers::new(holder),
+            target: Brokers::new(&link.target),
+            partitions: BTreeMap::new(),
+            idle: BTreeMap::new(),
+            idle_compared: 0,
+            idle_due: Now::ZERO,
+            checked: Default::default(),
+            published: Default::default(),
+        };
+        link.around.tasks.spawn(lane.run(arrivals));
     }
 }
 
@@ -181,15 +176,16 @@ impl Drop for Lane {
 }
 
 impl Lane {
-    async fn run(mut self, mut added: mpsc::UnboundedReceiver<(TopicPartition, Copying)>) {
+    async fn run(mut self, mut arrivals: Arrivals) {
         loop {
+            arrivals.report(self.partitions.len() + self.idle.len());
             if self.partitions.is_empty() && self.idle.is_empty() {
                 self.source.close();
                 self.target.close();
-                let Some((log, copying)) = added.recv().await else { return };
+                let Some((log, copying)) = arrivals.wait().await else { return };
                 self.partitions.insert(log, copying);
             }
-            self.partitions.extend(std::iter::from_fn(|| added.try_recv().ok()));
+            self.partitions.extend(arrivals.take());
             self.sort_out_idle();
             if let Err(fault) = self.copy().await {
                 std::mem::take(&mut self.partitions)
@@ -208,7 +204,7 @@ impl Lane {
         {
             self.await_journal(&mut fetched).await;
         }
-        let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
+        let bytes: usize = fetched.iter().map(|(_, of)| of.records.len()).sum();
         if !self.is_awaited() {
             // One instance copies all topics with transactions, so they have the rate of all.
             let shares = if self.kind.is_transactional { self.link.view().share.instances() } else { 1 };
@@ -216,7 +212,9 @@ impl Lane {
             self.check();
         }
         self.note_batches(&fetched)?;
-        let mut waiting = self.pack(fetched, bytes).await?;
+        let behind = fetched.iter().filter(|(_, of)| of.records.len() >= BACKLOG);
+        let behind = Vec::from_iter(behind.map(|(log, _)| log.clone()));
+        let mut waiting = self.pack(fetched).await?;
         while waiting.values().any(|of| !of.batches.is_empty()) {
             self.write(&mut waiting).await?;
             waiting.retain(|log, _| self.partitions.contains_key(log));
@@ -228,7 +226,21 @@ impl Lane {
                 self.remove(&log, Ok(()));
             }
         }
+        self.divide(behind);
         Ok(())
+    }
+
+    /// Gives every second partition with a backlog to a further lane, which another core can run.
+    fn divide(&mut self, mut behind: Vec<TopicPartition>) {
+        behind.retain(|log| self.partitions.contains_key(log));
+        if behind.len() < 2 || self.link.rate().is_some() {
+            return;
+        }
+        let route = Route { holder: self.source.side.id, nodes: self.nodes, kind: self.kind };
+        let half = behind.iter().step_by(2).filter_map(|log| self.partitions.remove_entry(log));
+        if let Some(new) = self.lanes.0.divide(route, Handle::current().metrics().num_workers(), half) {
+            self.lanes.start(&self.link, &self.source.side, route, new);
+        }
     }
 
     fn is_synchronous(&self) -> bool {
@@ -350,7 +362,8 @@ impl Lane {
             [&self.link.source, &self.link.target].map(|of| of.cluster.topology.load().brokers.len().max(2));
         let rate =
             self.link.rate().filter(|_| !self.is_awaited()).and_then(|rate| usize::try_from(rate).ok());
-        let share = rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES) / (sources * targets);
+        let share =
+            rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES) / self.lanes.0.in_use().max(sources * targets);
         [COPY_PARTITION_BYTES, share].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX))
     }
 
@@ -416,8 +429,8 @@ impl Lane {
     async fn pack(
         &mut self,
         fetched: Vec<(TopicPartition, Fetched)>,
-        bytes: usize,
     ) -> Result<BTreeMap<TopicPartition, Packed>, Fault> {
+        let bytes: usize = fetched.iter().map(|(_, of)| of.compressed_bytes()).sum();
         let work: Vec<_> = fetched
             .into_iter()
             .filter_map(|(log, fetched)| {

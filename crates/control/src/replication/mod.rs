@@ -3,7 +3,7 @@
 //! | file | task |
 //! | --- | --- |
 //! | `survey.rs` | runs the state machine of each partition, and carries out its steps. `topics.rs` prepares its topic |
-//! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
+//! | `lane.rs` | copies partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `driver.rs` | packs and writes batches, for lanes and for `migrate --copy` |
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
