@@ -16,9 +16,10 @@ use std::io;
 pub const RECORD_OVERHEAD: usize = 5 + 1 + 10 + 5;
 
 /// A batch that takes records in the order of their offsets.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Builder {
-    records: Vec<u8>,
+    /// Room for the header, and the records. It is empty before the first one.
+    plain: Vec<u8>,
     count: i32,
     base_offset: i64,
     last_offset: i64,
@@ -27,9 +28,15 @@ pub struct Builder {
 }
 
 impl Builder {
+    /// Makes room for a batch of this [size](Self::size), so that its records are not moved while it grows.
+    pub fn reserve(&mut self, size: usize) {
+        self.plain.reserve_exact(size.saturating_sub(self.plain.len()));
+    }
+
     /// Appends a record.
     pub fn push(&mut self, record: &Record<'_>) {
         if self.count == 0 {
+            self.plain.resize(HEADER_LEN, 0xff);
             (self.base_offset, self.base_timestamp, self.max_timestamp) =
                 (record.offset, record.timestamp, record.timestamp);
         }
@@ -41,9 +48,9 @@ impl Builder {
         let length = 1 + deltas.map(varint_len).iter().sum::<usize>() + record.content.len();
         // The 0 is its attributes.
         for number in [(length as u64) << 1, 0, deltas[0], deltas[1]] {
-            put_varint(&mut self.records, number);
+            put_varint(&mut self.plain, number);
         }
-        self.records.extend_from_slice(record.content);
+        self.plain.extend_from_slice(record.content);
         self.count += 1;
         (self.last_offset, self.max_timestamp) = (record.offset, self.max_timestamp.max(record.timestamp));
     }
@@ -57,13 +64,17 @@ impl Builder {
     /// Its bytes without compression.
     #[must_use]
     pub fn size(&self) -> usize {
-        HEADER_LEN + self.records.len()
+        self.plain.len().max(HEADER_LEN)
     }
 
     /// The batch, without a producer or a leader epoch.
-    pub fn finish(&self, codec: Codec) -> io::Result<Vec<u8>> {
-        let mut batch = vec![0xff; HEADER_LEN];
-        codec.compress(&self.records, &mut batch)?;
+    pub fn finish(self, codec: Codec) -> io::Result<Vec<u8>> {
+        let mut batch = self.plain;
+        batch.resize(batch.len().max(HEADER_LEN), 0xff);
+        if codec != Codec::None {
+            let plain = std::mem::replace(&mut batch, vec![0xff; HEADER_LEN]);
+            codec.compress(&plain[HEADER_LEN..], &mut batch)?;
+        }
         let length = i32::try_from(batch.len() - LOG_OVERHEAD).map_err(io::Error::other)?;
         let last =
             i32::try_from(self.last_offset.wrapping_sub(self.base_offset)).map_err(io::Error::other)?;
@@ -137,7 +148,7 @@ mod tests {
             assert!(builder.size() - before <= content.len() + RECORD_OVERHEAD);
         }
         for codec in Codec::ALL {
-            let batch = builder.finish(codec).unwrap();
+            let batch = builder.clone().finish(codec).unwrap();
 
             let header = BatchHeader::parse(&batch).unwrap();
             let plain = Codec::of(header.attributes)

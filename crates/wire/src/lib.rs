@@ -34,7 +34,7 @@ pub use header::{HeaderKind, RequestHeader, request_header, request_header_parti
 pub use other_protocol::OtherProtocol;
 pub use schema::{Api, Entity, Field, Message, Type, Versions};
 pub use value::{
-    Struct, Value, decode, decode_request, decode_response, encode, encode_request, encode_response,
-    encode_sized_request,
+    Struct, Value, decode, decode_request, decode_response, encode, encode_request, encode_request_parts,
+    encode_response,
 };
 pub use write::Writer;

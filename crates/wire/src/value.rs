@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 pub use decode::{DecodedRequest, decode, decode_request, decode_response};
 pub use encode::{
-    encode, encode_request, encode_response, encode_sized_request, request_frame, response_frame,
+    encode, encode_request, encode_request_parts, encode_response, request_frame, response_frame,
 };
 pub use pieces::{Elements, Pieces};
 

@@ -14,11 +14,16 @@ use pointsman_core::{
 };
 use pointsman_socket::{Dialer, Opened, Transport, tls::Validity};
 use pointsman_wire::{
-    ApiKey, Struct, decode_response, encode_sized_request,
+    ApiKey, Struct, decode_response, encode_request_parts,
     frame::{SIZE_LEN, frame_size},
     tables,
 };
-use std::{io, ops::RangeInclusive, sync::Arc, time::Duration};
+use std::{
+    io::{self, IoSlice},
+    ops::RangeInclusive,
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::Instant,
@@ -164,19 +169,23 @@ impl Connection {
     }
 
     /// Sends all requests before it reads a response. Those must be small, or the broker would stop reading.
-    /// Each request comes with about its size.
     pub(crate) async fn call_all(
         &mut self,
         key: ApiKey,
         versions: RangeInclusive<i16>,
-        requests: &[(Struct, usize)],
+        requests: &[Struct],
     ) -> Result<Vec<Struct>, CallError> {
         let (version, before, mut answers) =
             (self.common_version(key, versions)?, self.correlation, Vec::new());
-        for (request, size) in requests {
-            let frame = self.encode(key, version, request, *size)?;
-            self.send(&frame).await?;
+        let mut parts = Vec::new();
+        for request in requests {
+            let frame = self.encode(key, version, request)?;
+            match self.renamer {
+                Some(_) => self.send(&frame.concat()).await?,
+                None => parts.extend(frame),
+            }
         }
+        self.write(&parts).await?;
         self.correlation = before;
         for _ in requests {
             self.correlation = self.correlation.wrapping_add(1);
@@ -191,15 +200,9 @@ impl Connection {
             .ok_or_else(|| CallError::Protocol(format!("api {key} has no version in common")))
     }
 
-    fn encode(
-        &mut self,
-        key: ApiKey,
-        version: i16,
-        request: &Struct,
-        size: usize,
-    ) -> Result<Vec<u8>, CallError> {
+    fn encode(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Vec<Bytes>, CallError> {
         (self.correlation, self.in_flight) = (self.correlation.wrapping_add(1), self.in_flight + 1);
-        encode_sized_request((key.0, version), self.correlation, Some(CLIENT), request, size)
+        encode_request_parts((key.0, version), self.correlation, Some(CLIENT), request)
             .map_err(|e| CallError::Protocol(e.to_string()))
     }
 
@@ -216,13 +219,25 @@ impl Connection {
     }
 
     async fn exchange(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Bytes, CallError> {
-        let frame = self.encode(key, version, request, 0)?;
+        let frame = self.encode(key, version, request)?;
         // ApiVersions has no names, and its response may have another version than its request.
         if self.renamer.is_some() && key != ApiKey::API_VERSIONS {
-            return Ok(self.relay(&frame).await?.freeze().slice(SIZE_LEN..));
+            return Ok(self.relay(&frame.concat()).await?.freeze().slice(SIZE_LEN..));
         }
-        self.stream.write_all(&frame).await?;
+        self.write(&frame).await?;
         self.read_frame().await
+    }
+
+    async fn write(&mut self, parts: &[Bytes]) -> io::Result<()> {
+        let mut slices = Vec::from_iter(parts.iter().map(|part| IoSlice::new(part)));
+        let mut rest = &mut slices[..];
+        while !rest.is_empty() {
+            match self.stream.write_vectored(rest).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                written => IoSlice::advance_slices(&mut rest, written),
+            }
+        }
+        Ok(())
     }
 
     /// Sends a frame that a session has made, and returns the response. Both include their size.

@@ -136,7 +136,7 @@ impl Kind {
         connection: &mut Connection,
         names: &[impl AsRef<str>],
     ) -> Result<Vec<bool>, CallError> {
-        let requests = Vec::from_iter(names.iter().map(|name| ((self.request)(name.as_ref()), 0)));
+        let requests = Vec::from_iter(names.iter().map(|name| (self.request)(name.as_ref())));
         let answers = connection.call_all(self.probe, ANY, &requests).await?;
         Ok(answers.iter().map(|answer| answer.i16("ErrorCode") != self.denied).collect())
     }

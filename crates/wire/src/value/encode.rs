@@ -3,6 +3,8 @@
 //! What is absent is written as the schema's default; what the version does not have is left out; tagged fields at
 //! their default are not written. A name that the message has in no version is a typing error and refused.
 
+use std::cell::RefCell;
+
 use bytes::Bytes;
 
 use super::{Struct, Value};
@@ -11,6 +13,9 @@ use crate::header::{HeaderKind, response_header_len};
 use crate::schema::{Default, Field, Message, Type};
 use crate::tables;
 use crate::write::Writer;
+
+/// Smaller records are copied, which costs less than a further part of a write.
+const OWN_PART: usize = 4 << 10;
 
 /// Appends the body to `out`. After an error `out` holds a part of it.
 pub fn encode(
@@ -30,22 +35,31 @@ pub fn encode_request(
     client_id: Option<&str>,
     value: &Struct,
 ) -> Result<Vec<u8>, EncodeError> {
-    encode_sized_request((key, version), correlation_id, client_id, value, 0)
+    let mut out = request_header(key, version, correlation_id, client_id)?;
+    let message = tables::request(key, version).ok_or(EncodeError::UnsupportedVersion { key, version })?;
+    encode(message, version, value, &mut out)?;
+    with_size(out, 0)
 }
 
-/// As [`encode_request`], with room for a body of about `size` bytes. Large records are then copied only once.
-pub fn encode_sized_request(
+/// The frame of [`encode_request`] in parts, for a vectored write. Large records are parts of their own, and are not copied.
+pub fn encode_request_parts(
     (key, version): (i16, i16),
     correlation_id: i32,
     client_id: Option<&str>,
     value: &Struct,
-    size: usize,
-) -> Result<Vec<u8>, EncodeError> {
+) -> Result<Vec<Bytes>, EncodeError> {
     let mut out = request_header(key, version, correlation_id, client_id)?;
-    out.reserve(size);
     let message = tables::request(key, version).ok_or(EncodeError::UnsupportedVersion { key, version })?;
-    encode(message, version, value, &mut out)?;
-    with_size(out)
+    let encoder = Encoder { left_out: Some(RefCell::default()), ..Encoder::new(message, version, false) };
+    encoder.structure(message.fields, value, &mut out)?;
+    let left_out = encoder.left_out.unwrap_or_default().into_inner();
+    let rest = Bytes::from(with_size(out, left_out.iter().map(|(_, records)| records.len()).sum())?);
+    let (mut parts, mut from) = (Vec::with_capacity(2 * left_out.len() + 1), 0);
+    for (at, records) in left_out {
+        parts.extend([rest.slice(std::mem::replace(&mut from, at)..at), records]);
+    }
+    parts.extend((from < rest.len()).then(|| rest.slice(from..)));
+    Ok(parts)
 }
 
 /// A request frame around an encoded body.
@@ -59,7 +73,7 @@ pub fn request_frame(
     let mut out = request_header(key, version, correlation_id, client_id)?;
     out.reserve_exact(body.len());
     out.extend_from_slice(body);
-    with_size(out)
+    with_size(out, 0)
 }
 
 fn request_header(
@@ -92,7 +106,7 @@ pub fn encode_response(
     let message = tables::response(key, version).ok_or(EncodeError::UnsupportedVersion { key, version })?;
     let mut out = response_header(key, version, correlation_id);
     encode(message, version, value, &mut out)?;
-    with_size(out)
+    with_size(out, 0)
 }
 
 /// A response frame around an encoded body.
@@ -105,7 +119,7 @@ pub fn response_frame(
     let mut out = response_header(key, version, correlation_id);
     out.reserve_exact(body.len());
     out.extend_from_slice(body);
-    with_size(out)
+    with_size(out, 0)
 }
 
 fn response_header(key: i16, version: i16, correlation_id: i32) -> Vec<u8> {
@@ -116,8 +130,9 @@ fn response_header(key: i16, version: i16, correlation_id: i32) -> Vec<u8> {
     out
 }
 
-fn with_size(mut frame: Vec<u8>) -> Result<Vec<u8>, EncodeError> {
-    let length = frame.len() - 4;
+/// `left_out`: the bytes of the frame that stand elsewhere.
+fn with_size(mut frame: Vec<u8>, left_out: usize) -> Result<Vec<u8>, EncodeError> {
+    let length = frame.len() - 4 + left_out;
     let size = i32::try_from(length).map_err(|_| EncodeError::TooLong { field: "frame", length })?;
     frame[..4].copy_from_slice(&size.to_be_bytes());
     Ok(frame)
@@ -129,11 +144,19 @@ pub(super) struct Encoder {
     pub(super) flexible: bool,
     /// Names that the message does not have are left out, not refused.
     lenient: bool,
+    /// Gets large records instead of the output, each with its position there. No tagged field has records.
+    left_out: Option<RefCell<Vec<(usize, Bytes)>>>,
 }
 
 impl Encoder {
     pub(super) const fn new(message: &'static Message, version: i16, lenient: bool) -> Self {
-        Self { message: message.name, version, flexible: message.is_flexible(version), lenient }
+        Self {
+            message: message.name,
+            version,
+            flexible: message.is_flexible(version),
+            lenient,
+            left_out: None,
+        }
     }
 
     pub(super) fn structure(
@@ -190,7 +213,13 @@ impl Encoder {
             }
             (Type::Bytes | Type::Records, Value::Bytes(bytes)) => {
                 fits(field, bytes.len(), i32::MAX as usize)?;
-                writer.bytes(bytes, self.flexible);
+                match &self.left_out {
+                    Some(left_out) if matches!(ty, Type::Records) && bytes.len() >= OWN_PART => {
+                        writer.array_len(Some(bytes.len()), self.flexible);
+                        left_out.borrow_mut().push((out.len(), bytes.clone()));
+                    }
+                    _ => writer.bytes(bytes, self.flexible),
+                }
             }
             (Type::Array(element), Value::Array(elements)) => {
                 fits(field, elements.len(), i32::MAX as usize)?;
@@ -333,5 +362,26 @@ fn zero(ty: &Type) -> Value {
         Type::Array(_) => Value::Array(Vec::new()),
         Type::Struct(_) => Value::Struct(Struct::new()),
         _ => Value::Int(0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_parts_of_a_produce_are_its_frame_and_share_its_large_records() {
+        let records = [OWN_PART, 1, OWN_PART - 1, 70_000].map(|size| Bytes::from(vec![7; size]));
+        let partitions = Vec::from_iter(records.iter().map(|all| Struct::new().with("Records", all.clone())));
+        let topic = Struct::new().with("PartitionData", partitions);
+        let request = Struct::new().with("TopicData", vec![topic]);
+        let versions = tables::api(0).unwrap().versions;
+        for version in versions.min..=versions.max {
+            let parts = encode_request_parts((0, version), 5, Some("client"), &request).unwrap();
+
+            assert_eq!(parts.concat(), encode_request(0, version, 5, Some("client"), &request).unwrap());
+            let is_shared = |all: &Bytes| parts.iter().any(|part| part.as_ptr() == all.as_ptr());
+            assert_eq!(records.each_ref().map(is_shared), [true, false, false, true]);
+        }
     }
 }

@@ -250,7 +250,7 @@ fn assignment_of(group: &Struct, member: &Struct) -> Option<Assignment> {
 /// The same requests for several groups, which are in flight together.
 impl crate::kafka::Connection {
     pub(crate) async fn coordinators(&mut self, groups: &[Arc<str>]) -> Result<Vec<i32>, CallError> {
-        let requests = Vec::from_iter(groups.iter().map(|group| (Struct::new().with("Key", &**group), 0)));
+        let requests = Vec::from_iter(groups.iter().map(|group| Struct::new().with("Key", &**group)));
         let answers = self.call_all(ApiKey::FIND_COORDINATOR, 0..=3, &requests).await?;
         answers.iter().map(|of| check(ApiKey::FIND_COORDINATOR, of).map(|()| of.i32("NodeId"))).collect()
     }
@@ -261,7 +261,7 @@ impl crate::kafka::Connection {
         only_stable: bool,
     ) -> Result<Vec<Result<Commits, CallError>>, CallError> {
         let requests = Vec::from_iter(
-            groups.iter().map(|group| (all_topics_of(group).with("RequireStable", only_stable), 0)),
+            groups.iter().map(|group| all_topics_of(group).with("RequireStable", only_stable)),
         );
         let answers = self.call_all(ApiKey::OFFSET_FETCH, 2..=7, &requests).await?;
         Ok(answers.iter().map(|of| check_all(ApiKey::OFFSET_FETCH, of).map(|()| committed(of))).collect())
@@ -274,7 +274,7 @@ impl crate::kafka::Connection {
         let parts = Vec::from_iter(groups.iter().enumerate().flat_map(|(at, (group, commits))| {
             parts(group, commits).into_iter().map(move |part| (at, part))
         }));
-        let requests = Vec::from_iter(parts.iter().map(|(at, part)| (commit(&groups[*at].0, part), 0)));
+        let requests = Vec::from_iter(parts.iter().map(|(at, part)| commit(&groups[*at].0, part)));
         let answers = self.call_all(ApiKey::OFFSET_COMMIT, 2..=8, &requests).await?;
         let mut results = Vec::from_iter(groups.iter().map(|_| Ok(())));
         for (answer, (at, part)) in answers.iter().zip(&parts) {

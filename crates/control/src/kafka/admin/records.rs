@@ -83,7 +83,7 @@ impl crate::kafka::Connection {
         wait_ms: i32,
     ) -> Result<Vec<Results<i64>>, CallError> {
         let requests = Vec::from_iter(batches.iter().map(|(id, batch)| {
-            (produce(&[(log.clone(), batch.clone())], wait_ms).with("TransactionalId", *id), batch.len())
+            produce(&[(log.clone(), batch.clone())], wait_ms).with("TransactionalId", *id)
         }));
         // Later versions belong to version 2 of the transaction protocol.
         Ok(self.call_all(ApiKey::PRODUCE, 3..=11, &requests).await?.iter().map(produced).collect())
@@ -95,10 +95,7 @@ impl crate::kafka::Connection {
         requests: &[Vec<(TopicPartition, Bytes)>],
         wait_ms: i32,
     ) -> Result<Vec<Results<i64>>, CallError> {
-        let size = |((topic, _), batch): &(TopicPartition, Bytes)| topic.len() + batch.len() + 32;
-        let requests = Vec::from_iter(
-            requests.iter().map(|batches| (produce(batches, wait_ms), batches.iter().map(size).sum())),
-        );
+        let requests = Vec::from_iter(requests.iter().map(|batches| produce(batches, wait_ms)));
         Ok(self.call_all(ApiKey::PRODUCE, 0..=BY_NAME, &requests).await?.iter().map(produced).collect())
     }
 }

@@ -68,6 +68,8 @@ struct Packer {
     longest_gap: i64,
     fillers_left: i64,
     jump: Option<i64>,
+    /// The bytes of the fetch from the present batch on.
+    bytes_left: usize,
 }
 
 impl Packing {
@@ -92,12 +94,14 @@ impl Packing {
             longest_gap: self.longest_gap,
             fillers_left: COPY_FILLERS,
             jump: None,
+            bytes_left: fetched.records.len(),
         };
         for batch in batches
             .iter()
             .filter(|batch| batch.is_committed || !(Rule::Committed.holds() || batch.header.is_control()))
         {
             packer.add(batch, batch.bytes.len() < merged_below)?;
+            packer.bytes_left -= batch.bytes.len();
         }
         if let Some(last) = batches.last() {
             packer.fill(last.end(), last.timestamp())?;
@@ -136,6 +140,11 @@ impl Packer {
         if let Some(plain) = (merges || must_open).then(|| batch.plain()).transpose()?
             && (must_open || !self.keeps_batches || self.make_room(batch, plain.len())?)
         {
+            if self.merger.open.count() == 0 {
+                // Records grow by a few bytes in a longer batch, and the others may compress like these.
+                let expected = self.bytes_left.saturating_mul(1 + plain.len() / batch.bytes.len());
+                self.merger.open.reserve((expected + expected / 8).min(self.merger.limit));
+            }
             return batch.each_of(&plain, |record| {
                 if !is_filler(record) && self.fill(record.offset, record.timestamp)? {
                     self.merger.push(record.timestamp, record.content, Some(codec))?;
@@ -221,7 +230,8 @@ impl Merger {
         let open = std::mem::take(&mut self.open);
         if let count @ 1.. = open.count() {
             let codec = self.codec.take().unwrap_or(if count > FEW { Codec::Gzip } else { Codec::None });
-            let bytes = open.finish(codec).map_err(|why| BadBatch::new(self.next, &why))?;
+            let mut bytes = open.finish(codec).map_err(|why| BadBatch::new(self.next, &why))?;
+            bytes.shrink_to_fit();
             self.done.push(Batch { bytes, count, has_fillers: std::mem::take(&mut self.has_fillers) });
         }
         Ok(())
