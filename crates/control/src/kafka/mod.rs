@@ -8,7 +8,9 @@ mod error;
 mod own_client;
 
 pub(crate) use admin::Admin;
-pub(crate) use client::{ACKS_MS, Brokers, ByGroup, Call, Coordinators, Fault, Side, THROTTLED, within};
+pub(crate) use client::{
+    ACKS_MS, Brokers, ByGroup, Call, Coordinators, Fault, PIPELINED, Side, THROTTLED, within,
+};
 pub(crate) use connection::{CLIENT, Connection};
 pub use error::CallError;
 pub(crate) use own_client::OwnClient;

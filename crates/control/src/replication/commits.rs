@@ -11,7 +11,7 @@ mod write;
 pub(super) use plan::{Plan, entry};
 
 use super::link::{CommitNews, Fault, Link, Request, View};
-use crate::kafka::{ByGroup, Coordinators};
+use crate::kafka::{ByGroup, Coordinators, PIPELINED};
 use pointsman_core::{
     Now, TopicPartition,
     fleet::facts::Fact,
@@ -37,8 +37,6 @@ const LIST_INTERVAL: Duration = Duration::from_secs(30);
 const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 /// Idle groups in one round, so that running ones do not wait for all of them.
 const IDLE_ROUND: usize = 200;
-/// Groups that share their requests. The more there are, the older are the reads at the time of the write.
-const TOGETHER: usize = 128;
 /// A group with new positions gets each round for so long. That outlasts a list, so the turns go on although no session has seen the group.
 const MOVING: Duration = Duration::from_secs(45);
 
@@ -119,7 +117,8 @@ impl Follower {
             let before = std::mem::replace(&mut self.pass.owed_before, before);
             let mut due = self.due(&view, is_awaited).await;
             due.extend(owed.iter().map(|group| Box::from(&**group)));
-            for groups in Vec::from_iter(due).chunks(TOGETHER) {
+            // So their writes leave at once, under one check of the permit.
+            for groups in Vec::from_iter(due).chunks(PIPELINED) {
                 let done = self.plain_turns(groups).await;
                 for group in groups {
                     let is_up = link.view().up.contains(&link.source.id);

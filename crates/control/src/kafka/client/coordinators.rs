@@ -5,7 +5,7 @@ use crate::kafka::{Admin, CallError, admin::groups::Commits};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Requests in flight to one broker. They must fit into the buffers of a connection.
-const PIPELINED: usize = 64;
+pub(crate) const PIPELINED: usize = 64;
 /// Coordinators that are remembered.
 const KNOWN: usize = 100_000;
 
@@ -129,16 +129,23 @@ impl Coordinators {
         }
         let mut calls = self.pipelined.fan_out(by_node, |mut brokers, node, groups| async move {
             let answers = call_one(&mut brokers, node, call, &groups).await;
+            if answers.is_err() {
+                // A commit in flight must not arrive after a newer one.
+                brokers.close();
+            }
             (brokers, (answers, node, groups))
         });
+        // Every broker answers first, so that no commit is in flight when this returns.
+        let mut outcome = Ok(());
         while let Some(ended) = calls.next().await {
             let (answers, node, groups) = ended.map_err(|error| Fault::Transient(error.to_string()))?;
-            for ((group, _), answer) in groups.into_iter().zip(answers?) {
+            let answers = answers.map_err(|fault| outcome = Err(fault)).unwrap_or_default();
+            for ((group, _), answer) in groups.into_iter().zip(answers) {
                 self.nodes.extend(answer.is_ok().then(|| (group.clone(), node)));
                 found.insert(group, answer);
             }
         }
-        Ok(found)
+        outcome.map(|()| found)
     }
 
     /// Commits in the name of a group's placeholder.

@@ -18,7 +18,7 @@ mod side;
 mod tests;
 
 pub(crate) use brokers::{ACKS_MS, Brokers};
-pub(crate) use coordinators::{ByGroup, Call, Coordinators};
+pub(crate) use coordinators::{ByGroup, Call, Coordinators, PIPELINED};
 pub(crate) use fault::Fault;
 pub(crate) use reads::THROTTLED;
 pub(crate) use side::{Side, within};

@@ -24,6 +24,8 @@ use std::{
 const BLOCKED: Duration = Duration::from_secs(10);
 /// The same for members that may have joined through Pointsman. After a planned switch they may commit there until their sessions end.
 const BLOCKED_BY_CLIENTS: Duration = Duration::from_secs(60);
+/// Partitions of a group that shares its write. The answers for all such groups have to fit into the buffers of a connection.
+const PLAIN_PARTITIONS: usize = 200;
 const DIRECT_READER: &str = "the group seems to read this standby directly; give those consumers another group id, and delete the group there";
 
 /// What is remembered of a group between its turns.
@@ -145,8 +147,8 @@ impl Turn<'_> {
             return None;
         }
         let Writes { standby, active, has_conflict, .. } = self.steps(present, found);
-        let deletes = standby.values().any(|commit| commit.offset < 0);
-        (active.is_empty() && !has_conflict && !deletes && Rule::Offsets.holds()).then_some(standby)
+        let is_plain = standby.len() <= PLAIN_PARTITIONS && standby.values().all(|commit| commit.offset >= 0);
+        (is_plain && active.is_empty() && !has_conflict && Rule::Offsets.holds()).then_some(standby)
     }
 
     /// The standby has taken the [plain writes](Self::plain_writes).
