@@ -43,36 +43,84 @@ fn a_synchronous_answer_waits_for_no_fetch_of_all_partitions() {
 }
 
 #[test]
-fn the_commits_of_many_groups_follow_beside_one_that_the_standby_refuses() {
-    let (world, groups) =
-        (World::copied(2, "a b c"), Vec::from_iter((0..300).map(|at| format!("group-{at}"))));
-    let copied = |group: &String| world.direct[SECONDARY].committed(group, ORDERS);
-    world.direct[SECONDARY].join("group-150-occupied");
-    world.client.commit("group-150-occupied", ORDERS, 1);
-
-    for offset in [1, 3] {
-        groups.iter().for_each(|group| world.client.commit(group, ORDERS, offset));
-
-        until_eq(|| groups.iter().filter(|group| copied(group) == offset).count(), &groups.len());
+fn a_lane_with_a_backlog_divides_if_there_is_a_further_core() {
+    let world = World::new(2);
+    world.direct[PRIMARY].create("wide", 4, &[]);
+    for index in (0..4).cycle().take(32) {
+        world.direct[PRIMARY].write(("wide", index), &"x".repeat(600 << 10));
     }
+    let widths = fetch_widths(&world);
+
+    let world = world.start();
+
+    until_eq(|| Vec::from_iter(world.clusters[SECONDARY].ends("wide").into_values()), &[8; 4]);
+    let widths = widths.lock().expect("a lock").clone();
+    let has_cores = std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 1);
+    assert!(!has_cores || widths.iter().filter(|width| (2..4).contains(*width)).count() >= 6, "{widths:?}");
 }
 
 #[test]
-fn late_records_of_several_passes_come_once_and_never_over_a_newer_value() {
+fn the_commits_of_many_groups_follow_and_have_no_age_while_the_standby_refuses_one() {
+    let (world, groups) = (World::new(2), Vec::from_iter((0..150).map(|at| format!("group-{at}"))));
+    world.direct[PRIMARY].write(ORDERS, "a b c");
+    groups.iter().for_each(|group| world.direct[PRIMARY].commit(group, ORDERS, 1));
+    world.direct[SECONDARY].join(&groups[100]);
+    let world = world.start();
+    let copied = |offset: i64| {
+        groups.iter().filter(|group| world.direct[SECONDARY].committed(group, ORDERS) == offset).count()
+    };
+
+    until_eq(|| progress(&world.instances[0], SECONDARY)["commits_age_seconds"].is_u64(), &true);
+
+    assert_eq!(copied(1), groups.len());
+    groups.iter().for_each(|group| world.client.commit(group, ORDERS, 3));
+    until_eq(|| copied(3), &groups.len());
+}
+
+/// Writes so much that a delivery needs three passes, and returns the keys with empty values.
+fn write_three_passes(world: &World, to: Partition<'_>) -> String {
     const VALUE: usize = 512 << 10;
-    let keys = Vec::from_iter((0..COPY_LATE_BYTES / VALUE * 9 / 4).map(|at| format!("late-{at}")));
+    let keys = Vec::from_iter((0..COPY_LATE_BYTES / VALUE * 9 / 4).map(|at| format!("late-{at}=")));
+    keys.iter().for_each(|key| _ = world.client.write(to, &format!("{key}{}", "x".repeat(VALUE))));
+    keys.join(" ")
+}
+
+/// The records on the secondary after those passes, without the long values.
+fn after_three_passes(world: &World, of: Partition<'_>) -> String {
+    until_eq(|| world.instances[0].log().matches("late records were delivered").count(), &3);
+    world.direct[SECONDARY].read(of).replace('x', "")
+}
+
+#[test]
+fn the_last_pass_of_late_records_still_spares_a_newer_value() {
     let world = World::new(2).start();
     world.client.create(TABLE.0, 1, COMPACTED);
     world.write_copied(TABLE, "newer=0");
     world.stall(SECONDARY, TABLE);
-    keys.iter().for_each(|key| _ = world.client.write(TABLE, &format!("{key}={}", "x".repeat(VALUE))));
+    let late = write_three_passes(&world, TABLE);
     world.client.write(TABLE, "newer=1 last=1");
     world.fail_over();
     world.client.write(TABLE, "newer=2");
 
     world.revive(PRIMARY);
 
-    until_eq(|| world.instances[0].log().matches("late records were delivered").count(), &3);
-    let expected = format!("newer=0 newer=2 {}= last=1", keys.join("= "));
-    assert_eq!(world.direct[SECONDARY].read(TABLE).replace('x', ""), expected);
+    assert_eq!(after_three_passes(&world, TABLE), format!("newer=0 newer=2 {late} last=1"));
+}
+
+#[test]
+fn the_last_pass_of_late_records_still_leaves_out_a_resent_batch() {
+    let world = World::copied(2, "a");
+    world.stall(SECONDARY, ORDERS);
+    let late = write_three_passes(&world, ORDERS);
+    let resent = batch("resent", world.client.producer(None));
+    world.client.produce(ORDERS, resent.clone(), None);
+    world.client.write(ORDERS, "last");
+    world.fail_over();
+    world.client.write(ORDERS, "b");
+    world.client.produce(ORDERS, resent, None);
+    world.client.write(ORDERS, "c");
+
+    world.revive(PRIMARY);
+
+    assert_eq!(after_three_passes(&world, ORDERS), format!("a b resent c {late} last"));
 }

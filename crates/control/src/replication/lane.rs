@@ -40,7 +40,11 @@ const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// More compressed bytes are packed on a thread of their own, so that no other lane waits for a codec.
 const PACKED_INLINE: usize = 128 << 10;
 /// A partition that returns so many bytes from one Fetch has a backlog.
-const BACKLOG: usize = COPY_PARTITION_BYTES / 4;
+const BACKLOG: usize = COPY_PARTITION_BYTES / 2;
+/// A busy lane that no answer waits for lets records gather for so long. Otherwise it fills any spare CPU time with small requests.
+const LINGER: Duration = Duration::from_millis(10);
+/// It is busy if one Fetch returns so many bytes, or names more than [`ALWAYS_FETCHED`] partitions.
+const BUSY: usize = 64 << 10;
 
 /// The lanes of a copier.
 #[derive(Clone, Default)]
@@ -178,7 +182,8 @@ impl Drop for Lane {
 impl Lane {
     async fn run(mut self, mut arrivals: Arrivals) {
         loop {
-            arrivals.report(self.partitions.len() + self.idle.len());
+            let kept = self.partitions.len();
+            arrivals.report(kept + self.idle.len());
             if self.partitions.is_empty() && self.idle.is_empty() {
                 self.source.close();
                 self.target.close();
@@ -186,6 +191,10 @@ impl Lane {
                 self.partitions.insert(log, copying);
             }
             self.partitions.extend(arrivals.take());
+            if self.partitions.len() > kept {
+                // Their last check may be older than that of this lane.
+                self.checked.1 = Now::ZERO;
+            }
             self.sort_out_idle();
             if let Err(fault) = self.copy().await {
                 std::mem::take(&mut self.partitions)
@@ -226,8 +235,19 @@ impl Lane {
                 self.remove(&log, Ok(()));
             }
         }
-        self.divide(behind);
+        if !behind.is_empty() {
+            self.divide(behind);
+        } else if self.lingers(bytes) {
+            sleep(LINGER).await;
+        }
         Ok(())
+    }
+
+    /// `bytes`: what the last Fetch has returned. If it was nearly full, records are waiting.
+    fn lingers(&self, bytes: usize) -> bool {
+        let is_busy = bytes >= BUSY || (bytes > 0 && self.partitions.len() > ALWAYS_FETCHED);
+        let has_all = i32::try_from(bytes).is_ok_and(|bytes| bytes < self.fetch_bytes()[1] / 2);
+        is_busy && has_all && !self.is_synchronous()
     }
 
     /// Gives every second partition with a backlog to a further lane, which another core can run.
