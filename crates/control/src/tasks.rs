@@ -16,7 +16,10 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
+/// A future of a hidden type. The crate that makes it compiles it; an `async fn` is compiled again by each crate that awaits it.
+pub type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+type Work = Boxed<'static, ()>;
 
 /// A thread for each core, from the first copier on.
 static COPIERS: LazyLock<Option<Runtime>> = LazyLock::new(|| {

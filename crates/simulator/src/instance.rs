@@ -47,7 +47,7 @@ pub(crate) async fn run(config: String, ignores_permit: bool, terminate: Cancell
         audit: access.audit(),
         peer_listener: None,
     };
-    let control = Box::pin(pointsman_control::start(startup)).await?;
+    let control = pointsman_control::start(startup).await?;
     let data =
         DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer.clone())
             .with_permit(

@@ -7,6 +7,7 @@ use super::{
     server::serve_router,
     switch, traffic, watch,
 };
+use crate::tasks::Boxed;
 use axum::{
     Json, Router,
     extract::{DefaultBodyLimit, Request, State},
@@ -61,9 +62,9 @@ pub fn router(api: Api) -> Router {
 }
 
 /// Serves the admin API until `stop`, as tasks of `api.tasks`.
-pub async fn serve(listener: TcpListener, api: Api, stop: CancellationToken) {
+pub fn serve(listener: TcpListener, api: Api, stop: CancellationToken) -> Boxed<'static, ()> {
     let (tasks, tls) = (api.tasks.clone(), api.access.tls.clone());
-    serve_router(listener, router(api), tls, tasks, stop).await;
+    Box::pin(serve_router(listener, router(api), tls, tasks, stop))
 }
 
 async fn status(State(api): State<Api>) -> Response {

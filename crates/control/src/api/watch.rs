@@ -12,6 +12,7 @@ use crate::{
     api::statuses::{FRESH, Statuses},
     handle::Handle,
     prometheus::{self, AllMetrics},
+    tasks::Boxed,
 };
 use axum::{
     Json, Router,
@@ -37,18 +38,18 @@ struct Watch {
 }
 
 /// Serves only these routes until `stop`, as tasks of `tasks`.
-pub async fn serve_metrics(
+pub fn serve_metrics(
     listener: TcpListener,
     handle: Handle,
     metrics: Arc<AllMetrics>,
     tasks: TaskTracker,
     stop: CancellationToken,
-) {
+) -> Boxed<'static, ()> {
     let router = routes(handle, metrics, FRESH)
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)
         .layer(from_fn(in_time));
-    serve_router(listener, router, None, tasks, stop).await;
+    Box::pin(serve_router(listener, router, None, tasks, stop))
 }
 
 /// The routes for a router with any state. A status may be reused for up to `fresh`.

@@ -67,7 +67,7 @@ use crate::{
     state::{
         self, EtcdError, EtcdProblem, Forgotten, Joined, State, StateError, StateStore, changes::Changes,
     },
-    tasks::{Tasks, spawn_blocking},
+    tasks::{Boxed, Tasks, spawn_blocking},
     traffic::archive::Archive,
 };
 use membership::MigrationNotes;
@@ -203,7 +203,11 @@ async fn first_text(mut texts: watch::Receiver<Option<String>>) -> String {
 ///
 /// # Errors
 /// The state file is damaged or cannot be read, or another process uses it.
-pub async fn start(mut startup: Startup) -> Result<ControlPlane, StartError> {
+pub fn start(startup: Startup) -> Boxed<'static, Result<ControlPlane, StartError>> {
+    Box::pin(open_and_start(startup))
+}
+
+async fn open_and_start(mut startup: Startup) -> Result<ControlPlane, StartError> {
     if let StateConfig::Etcd(etcd) = &startup.config.state
         && let Some(fleet) = etcd.fleet.clone()
     {
@@ -267,9 +271,11 @@ async fn seed_from_copies(
 ///
 /// # Errors
 /// As [`start`].
-pub async fn check_start(config: &Config) -> Result<bool, StartError> {
-    let store = state::reader(config).map_err(StartError::State)?;
-    Ok(load(config, store, &Dialer::default()).await?.0.is_some())
+pub fn check_start(config: &Config) -> Boxed<'_, Result<bool, StartError>> {
+    Box::pin(async {
+        let store = state::reader(config).map_err(StartError::State)?;
+        Ok(load(config, store, &Dialer::default()).await?.0.is_some())
+    })
 }
 
 async fn load(
@@ -291,9 +297,14 @@ async fn load(
 ///
 /// # Errors
 /// As [`start`].
-pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<ControlPlane, StartError> {
-    let (state, unchecked) = load(&startup.config, store.clone(), &startup.dialer).await?;
-    Ok(launch(startup, store, state.as_ref(), unchecked, None, Shared::default()).await)
+pub fn start_with(
+    startup: Startup,
+    store: Arc<dyn StateStore>,
+) -> Boxed<'static, Result<ControlPlane, StartError>> {
+    Box::pin(async move {
+        let (state, unchecked) = load(&startup.config, store.clone(), &startup.dialer).await?;
+        Ok(launch(startup, store, state.as_ref(), unchecked, None, Shared::default()).await)
+    })
 }
 
 /// Starts the reconcile loop. A fleet stores its state through its link, and not in `store`.

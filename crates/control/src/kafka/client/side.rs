@@ -1,9 +1,12 @@
 //! One cluster as its client knows it: who leads what, how long a request may take, and what an error means.
 
 use super::{asker::Asker, fault::Fault};
-use crate::kafka::{
-    Admin, CallError, Connection,
-    admin::groups::{Group, Protocol},
+use crate::{
+    kafka::{
+        Admin, CallError, Connection,
+        admin::groups::{Group, Protocol},
+    },
+    tasks::Boxed,
 };
 use pointsman_core::{
     TopicPartition,
@@ -116,17 +119,17 @@ impl Side {
     }
 
     /// Gives a request its deadline.
-    pub(crate) fn ask<T>(
-        &self,
-        request: impl Future<Output = Result<T, CallError>>,
-    ) -> impl Future<Output = Result<T, Fault>> {
-        let request = Box::pin(request);
-        async {
-            timeout(COPY_REQUEST, request)
-                .await
-                .map_err(|_| self.transient("a broker does not answer"))?
-                .map_err(|error| self.fault(&error))
-        }
+    pub(crate) fn ask<'a, T: 'a>(
+        &'a self,
+        request: impl Future<Output = Result<T, CallError>> + Send + 'a,
+    ) -> impl Future<Output = Result<T, Fault>> + Send + 'a {
+        self.ask_boxed(Box::pin(request))
+    }
+
+    /// Compiled once for each type of answer, and not for each request.
+    async fn ask_boxed<T>(&self, request: Boxed<'_, Result<T, CallError>>) -> Result<T, Fault> {
+        let answer = timeout(COPY_REQUEST, request).await;
+        answer.map_err(|_| self.transient("a broker does not answer"))?.map_err(|error| self.fault(&error))
     }
 
     /// The part of a response about one partition.
