@@ -1,8 +1,13 @@
 //! What Pointsman reports about the copies of `replication: asynchronous`.
 
+use std::time::{Duration, Instant};
+
 use serde::Deserialize;
 
 use crate::fleet::Instance;
+
+/// A report can be this old: ends are polled each second, and the lag is measured each second.
+pub(super) const REPORT_AGE: Duration = Duration::from_millis(2500);
 
 /// The copies on all standbys.
 #[derive(Debug, Deserialize)]
@@ -37,6 +42,14 @@ impl Copies {
 
     pub(super) fn topic(&self, name: &str) -> Result<&Topic, String> {
         self.topics().find(|of| of.topic == name).ok_or_else(|| format!("no copy of {name} is reported"))
+    }
+
+    /// Fails unless the commits from before `since` are reported as copied.
+    pub(super) fn check_commits(&self, since: Instant) -> Result<(), String> {
+        match self.standbys.first().and_then(|of| of.commits_age_seconds) {
+            Some(age) if Duration::from_secs(age) + REPORT_AGE <= since.elapsed() => Ok(()),
+            age => Err(format!("the age of the copied commits in seconds is {age:?}")),
+        }
     }
 
     /// Fails unless there are copies, and each of them follows and is close enough.

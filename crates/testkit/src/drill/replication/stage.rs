@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::jobs::Jobs;
 use super::options::Deployment;
 use crate::drill::bench::{now_ns, results_dir};
-use crate::drill::copies::Copies;
+use crate::drill::copies::{Copies, REPORT_AGE};
 use crate::etcd::Etcd;
 use crate::fleet::{self, Balancer, Instance};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, Release, free_ports};
@@ -21,8 +21,6 @@ pub(crate) const NAMES: [&str; 2] = ["primary", "secondary"];
 pub(crate) const REPLICATED: &str = "replication: asynchronous, failover: { failback: manual, hold: 1s }";
 pub(crate) const SYNCHRONOUS: &str = "replication: synchronous, failover: { failback: manual, hold: 1s }";
 const INSTANCES: u8 = 3;
-/// A report can be this old: ends are polled each second, and the lag is measured each second.
-const REPORT_AGE: Duration = Duration::from_millis(2500);
 /// A killed broker may register again sooner, and the cleaner and the expiry of producer state run often.
 const PROPERTIES: [(&str, &str); 4] = [
     ("broker.session.timeout.ms", "6000"),
@@ -207,10 +205,7 @@ impl Stage {
 
     /// Waits until the commits from before `since` are reported as copied.
     pub(super) fn wait_commits(&self, since: Instant) -> Result<(), String> {
-        self.poll(|| match self.copies()?.standbys.first().and_then(|of| of.commits_age_seconds) {
-            Some(age) if Duration::from_secs(age) + REPORT_AGE <= since.elapsed() => Ok(()),
-            age => Err(format!("the age of the copied commits in seconds is {age:?}")),
-        })
+        self.poll(|| self.copies()?.check_commits(since))
     }
 
     pub(super) fn copies(&self) -> Result<Copies, String> {

@@ -191,6 +191,7 @@ async fn play(setup: &Setup, [old, new]: [&Path; 2]) -> Result<(), String> {
     if setup.is_replicated() {
         block_in_place(|| {
             stage.take(Verify, new)?;
+            stage.await_commits()?;
             let [active, _] = stage.roles()?;
             stage.take(Lose(active), new)
         })?;

@@ -2,6 +2,7 @@
 
 use super::{LIMIT, PARTITIONS, Setup, TOPICS, broker::Broker};
 use crate::{
+    drill::copies::Copies,
     etcd::Etcd,
     fleet::{self, Balancer, Instance, host},
     kafka::free_ports,
@@ -10,7 +11,14 @@ use crate::{
 };
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use serde_json::Value;
-use std::{collections::BTreeMap, fs, net::SocketAddr, path::Path, process::Command, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs,
+    net::SocketAddr,
+    path::Path,
+    process::Command,
+    time::{Duration, Instant},
+};
 use tokio::runtime::Handle;
 
 const CLUSTERS: [&str; 4] = ["a1", "a2", "b1", "b2"];
@@ -167,6 +175,15 @@ impl Stage {
                 || (protection["protected"] == true && protection["not_covered"][gaps].is_null())
         };
         asked.until(|status| is_protected(&status["virtual_clusters"][0])).map(drop)
+    }
+
+    /// An asynchronous failover may undo the commits of the last 2 s, so this waits until all so far are reported as copied.
+    pub(super) fn await_commits(&self) -> Result<(), String> {
+        let (since, first) = (Instant::now(), &self.instances[0]);
+        if until_serving(first)?["virtual_clusters"][0]["replication"] == "synchronous" {
+            return Ok(());
+        }
+        wait_for(LIMIT, || Copies::read(first)?.check_commits(since))
     }
 
     /// Ends all instances with SIGTERM.
