@@ -110,7 +110,8 @@ fn a_resent_write_that_reaches_the_old_cluster_after_its_copy_has_begun_is_hidde
         world.direct[PRIMARY].produce(partition, delayed.clone(), None);
     }
 
-    world.direct[PRIMARY].until_read(TABLE, "k=1 k=stray k=2 k=stray k=1 k=stray k=2");
+    // Only the records since the match are copied again, so the history never lacks its copy.
+    world.direct[PRIMARY].until_read(TABLE, "k=1 k=stray k=2 k=stray k=stray k=2");
     world.client.write(ORDERS, "m=3");
     world.until_reported(PRIMARY, TABLE, &serde_json::json!({ "state": "following" }));
     world.switch(PRIMARY);

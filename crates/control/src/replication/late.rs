@@ -330,7 +330,7 @@ impl Deliverer {
         let log_end = order.log_end.filter(|_| end >= order.place.number(order.place.end));
         link.edit(log, |known| {
             known.memory.note_delivery(
-                Delivered { end, log_end, has_unmatched_keys },
+                Delivered { end, log_end, has_unmatched_keys, matched_from: records.matched_from() },
                 records.writer(),
                 link.now(),
             );

@@ -62,7 +62,8 @@ pub struct ForeignRecords {
     keys: BTreeMap<Box<[u8]>, usize>,
     /// The records before this number were delivered.
     delivered: i64,
-    has_older_match: bool,
+    /// The first number before `tail.shared` whose record covers one of them.
+    older_match: Option<i64>,
     /// The log has had another record at one of these numbers. Before that, compaction may hide that both still agree.
     has_differed: bool,
     /// The number of records in the log that were compared.
@@ -93,7 +94,7 @@ impl ForeignRecords {
             unseen,
             keys,
             delivered: place.first,
-            has_older_match: false,
+            older_match: None,
             has_differed: false,
             searched: 0,
         }
@@ -135,7 +136,7 @@ impl ForeignRecords {
         self.searched += 1;
         for at in equal.into_iter().chain(replaced) {
             self.notes[at].is_covered = true;
-            self.has_older_match |= !is_behind;
+            self.older_match = self.older_match.or((!is_behind).then_some(number));
         }
     }
 }
@@ -242,6 +243,10 @@ impl Owed for ForeignRecords {
     }
 
     fn has_unmatched_keys(&self) -> bool {
-        self.is_table && (self.has_older_match || self.notes.iter().any(|note| self.is_void(note)))
+        self.is_table && self.notes.iter().any(|note| self.is_void(note))
+    }
+
+    fn matched_from(&self) -> Option<i64> {
+        self.older_match.filter(|_| self.is_table)
     }
 }

@@ -86,6 +86,11 @@ pub trait Owed: Send + Sync {
         false
     }
 
+    /// Further keys get one only if the copy repeats the log from this number on.
+    fn matched_from(&self) -> Option<i64> {
+        None
+    }
+
     /// Whether a batch has one of the keys that are due. If its transaction is open, nobody knows yet which value is right.
     fn shares_key(&self, batch: &FetchedBatch<'_>) -> Result<bool, BadBatch> {
         let mut found = false;

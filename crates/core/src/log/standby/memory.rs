@@ -42,6 +42,8 @@ pub struct Delivered {
     pub log_end: Option<i64>,
     /// Whether the copy will not bring a newer record for each key of the tail. Compaction could then prefer a hidden value.
     pub has_unmatched_keys: bool,
+    /// For further keys it will only if it repeats the log from this number on.
+    pub matched_from: Option<i64>,
 }
 
 impl Memory {
@@ -75,6 +77,7 @@ impl Memory {
             end: last.end,
             log_end: last.log_end.or(self.delivered.log_end),
             has_unmatched_keys: last.has_unmatched_keys || self.delivered.has_unmatched_keys,
+            matched_from: last.matched_from.into_iter().chain(self.delivered.matched_from).min(),
         };
         if last.log_end.is_some() && writer != Writer::Pointsman {
             let recent = if now < self.passed_at + 2 * COPY_LONGEST_QUIET { self.tails } else { 0 };

@@ -14,6 +14,7 @@ use crate::{
     },
 };
 use pointsman_wire::crc::crc32c;
+use std::time::Duration;
 
 impl Facts {
     /// `from`: the number at which the tail begins.
@@ -76,7 +77,8 @@ impl Facts {
                 return Ok(self.set_aside(places, from, place.real));
             }
             Stage::Late(_) | Stage::Void(_) if has_writer => {
-                let kept = match self.is_spoilt(places, from)? {
+                let kept = match self.is_spoilt(places, from)? || self.memory.delivered.matched_from.is_some()
+                {
                     true => Places::none(self.standby),
                     false => Places { is_void: false, ..places.clone() },
                 };
@@ -120,6 +122,13 @@ impl Facts {
             || (has_void_tail && self.current_policy()?.tombstones.is_some()))
     }
 
+    /// Whether the active cluster still has each tombstone from this number on. Otherwise a second copy would leave deleted keys.
+    fn has_tombstones_from(&self, number: i64) -> Asked<bool> {
+        let (longest, away) = (self.policy()?.longest_lag(), self.left_ms.map(|ms| self.now_ms.abs_diff(ms)));
+        let is_recent = |away| longest.is_none_or(|longest| Duration::from_millis(away) < longest);
+        Ok(number >= self.log.open().first && away.is_some_and(is_recent))
+    }
+
     /// The copy goes on behind the tail.
     fn hide(&self, places: &Places, valid: i64, cause: Option<Cause>) -> Asked<Step> {
         // It has been active with only the last spans of a scattered log.
@@ -127,6 +136,12 @@ impl Facts {
         if self.is_spoilt(places, valid)? || (!places.is_whole && (places.is_void || lacks_spans())) {
             return Ok(self.anew(cause));
         }
+        // A table repeats the records that a hidden one could replace. Its history stays protected meanwhile.
+        let valid = match self.memory.delivered.matched_from {
+            None => valid,
+            Some(from) if places.is_whole && self.has_tombstones_from(from)? => valid.min(from),
+            Some(_) => return Ok(self.anew(cause)),
+        };
         Ok(match self.history(places, valid)? {
             History::Lost => self.anew(Some(Cause::History)),
             History::Whole | History::Short(_) => self.continued(places, valid, cause),

@@ -287,7 +287,7 @@ impl World {
             .iter()
             .for_each(|batch| self.active.push(batch.to_vec()));
         self.memory.note_delivery(
-            Delivered { end: records.end(), log_end, has_unmatched_keys: false },
+            Delivered { end: records.end(), log_end, ..Delivered::default() },
             records.writer(),
             self.now(),
         );
