@@ -98,6 +98,12 @@ fn rare_coincidences_have_no_violation() {
     }
 }
 
+/// The leader stops 8 ms after the loss of a cluster, when its successor has ended its own copier.
+#[test]
+fn a_leader_that_takes_over_amid_a_failover_repeats_no_copied_record() {
+    simulate("--seed 252");
+}
+
 #[test]
 fn some_partial_outages_have_no_violation() {
     for day in

@@ -123,12 +123,13 @@ impl Copiers {
     }
 
     /// Their part in a move, before its logs are made. In place, late records are delivered. Otherwise all copies end, and the result is where the
-    /// logs on `to` end.
+    /// logs on `to` end. `standby` reads that if no copier can: a leader that takes over amid a switch has ended its own at the fence.
     pub(crate) fn settle(
         &mut self,
         to: &str,
         is_in_place: bool,
         elsewhere: Option<InUse>,
+        standby: Option<Side>,
     ) -> impl Future<Output = CopiedEnds> + Send + use<> {
         let hold = self.hold.take().filter(|_| is_in_place);
         let ended = if is_in_place { Vec::new() } else { std::mem::take(&mut self.running) };
@@ -140,9 +141,14 @@ impl Copiers {
                 drop(reply.send(Hold { release, until: Instant::now() + ENDS_WAIT }));
                 let _ = timeout(ENDS_WAIT + COPY_REQUEST, released).await;
             }
-            match closed {
-                Some(closed) => closed.await,
-                None => CopiedEnds::default(),
+            match (closed, standby) {
+                (Some(closed), _) => closed.await,
+                // With polled ends, the copies of the last second would count as new records.
+                (None, Some(standby)) => {
+                    let known = timeout(ENDS_WAIT, standby.asker.present_ends()).await.unwrap_or_default();
+                    CopiedEnds { known, settled: None }
+                }
+                (None, None) => CopiedEnds::default(),
             }
         }
     }

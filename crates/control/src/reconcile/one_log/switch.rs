@@ -126,8 +126,9 @@ impl Chain {
         if is_failover {
             topics.set_had_unprotected(!switch.unprotected.is_empty());
         }
-        let stamping = self.sides(cx).find(|side| side.id == switch.to && switch.to != switch.from);
-        let stamping = stamping.map(|side| crate::replication::restore_append_time(side, &mut topics));
+        let standby = self.sides(cx).find(|side| side.id == switch.to && switch.to != switch.from);
+        let stamping = standby.clone().map(|side| crate::replication::restore_append_time(side, &mut topics));
+        let standby = standby.filter(|_| self.wants_copies());
         let rescued = old.filter(|old| {
             self.outage.is_rescue && moving.kind() == Kind::Failover && old.health.verdict().quorum()
         });
@@ -154,7 +155,7 @@ impl Chain {
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
         // Another instance confirms the fence after this time, also with copies in flight.
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
-        let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere);
+        let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere, standby);
         let prepared = logs.preparation.borrow().logs.clone();
         self.spawn_measure(cx, generation, async move {
             let mut copied = std::pin::pin!(copied);
@@ -172,7 +173,7 @@ impl Chain {
                 }
                 switch.exact = ends.ok().filter(|_| is_exact).unwrap_or_default();
                 switch.polled = polled.all();
-unavailable.inspect(|unavailable| switch.doubt_ends(unavailable.keys()));
+                unavailable.inspect(|unavailable| switch.doubt_ends(unavailable.keys()));
             }
             if is_blind {
                 switch.forget_ends();
@@ -185,7 +186,9 @@ unavailable.inspect(|unavailable| switch.doubt_ends(unavailable.keys()));
                 Some(ends) => ends,
                 None => copied.await,
             };
-if let Some(stamping) = stamping { stamping.await; }
+            if let Some(stamping) = stamping {
+                stamping.await;
+            }
             // A new leader may only now have learnt of a topic that the former one has created there.
             if let Some((target, holding)) = target.zip(switch.live.get_mut(&switch.to)) {
                 let deleted = known.deleted(switch.to, &target.topology.load());
