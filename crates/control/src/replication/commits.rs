@@ -194,7 +194,7 @@ impl Follower {
     /// The turns that only copy commits, with shared requests. Returns their groups. After any fault the others get a turn of their own.
     async fn plain_turns(&mut self, names: &[Box<str>]) -> BTreeSet<Arc<str>> {
         let Self { link, source, target, groups, .. } = self;
-        let is_sound = |name: &&Box<str>| groups.get(*name).is_none_or(|known| known.fault.is_none());
+        let is_sound = |name: &str| groups.get(name).is_none_or(|known| known.fault.is_none());
         let sound = names.iter().filter(|name| link.is_up() && is_sound(name));
         let plans = Vec::from_iter(sound.map(|name| Plan::new(link, name)));
         // In the order of `Turn::run`.

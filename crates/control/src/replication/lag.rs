@@ -57,7 +57,7 @@ struct Marks(VecDeque<(i64, Now)>);
 pub(super) async fn run(link: Arc<Link>) {
     let (mut marks, mut in_use) = (BTreeMap::new(), usize::MAX);
     loop {
-        sleep(INTERVAL).await;
+        let _ = timeout(INTERVAL, link.verdict_due.notified()).await;
         let mut progress = measure(&link, &mut marks);
         // The age of a lag is known only from the start of this copier on.
         progress.is_ready &= link.now() > link.started + COPY_READY_LAG + INTERVAL

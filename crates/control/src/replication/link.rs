@@ -172,6 +172,8 @@ pub(super) struct Link {
     pub(super) late: Notify,
     /// Wakes the comparison of first copies.
     pub(super) audits: Notify,
+    /// Wakes the verdict, when a copy no longer protects.
+    pub(super) verdict_due: Notify,
     /// Wakes the search for cut logs.
     pub(super) cuts_due: Notify,
     /// Wakes the copy of commits.
@@ -206,6 +208,7 @@ impl Link {
             transactional_ids: Arc::default(),
             failed: Notify::new(),
             audits: Notify::new(),
+            verdict_due: Notify::new(),
             cuts_due: Notify::new(),
             policies: Mutex::default(),
             restart_at: OnceLock::new(),

@@ -14,7 +14,7 @@ use super::{
 use crate::kafka::Brokers;
 use pointsman_core::{
     Now, TopicPartition,
-    log::{self, Deletion},
+    log::{self, Deletion, Places, Stage},
 };
 use questions::{Before, Next, Subject};
 use std::{
@@ -305,9 +305,17 @@ impl Survey {
             return;
         }
         let keys: Vec<TopicPartition> = changes.iter().map(|change| change.log.clone()).collect();
+        let follows =
+            |places: Option<&Places>| places.is_some_and(|places| places.stage() == Stage::Following);
+        let ends_protection = changes.iter().any(|change| {
+            follows(change.before.places(self.link.target.id)) && !follows(change.after.as_ref())
+        });
         let (reply, stored) = oneshot::channel();
         (self.link.around.ask)(Request::Change(changes, reply));
         let outcome = stored.await.map_err(|_| Fault::Transient("a switch is in progress".into()));
         keys.iter().for_each(|key| self.link.give_back(key, outcome.clone()));
+        if ends_protection {
+            self.link.verdict_due.notify_one();
+        }
     }
 }

@@ -92,7 +92,7 @@ impl Stage {
         let dir = results_dir()?;
         // A cluster's directory is its name, joined to the run's directory. An absolute name replaces that.
         Self::start(deployment, Release::Current, |spec| {
-            spec.name = dir.join(&spec.name).display().to_string()
+            spec.name = dir.join(&spec.name).display().to_string();
         })
     }
 
