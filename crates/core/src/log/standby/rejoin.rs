@@ -124,7 +124,8 @@ impl Facts {
 
     /// Whether the active cluster still has each tombstone from this number on. Otherwise a second copy would leave deleted keys.
     fn has_tombstones_from(&self, number: i64) -> Asked<bool> {
-        let (longest, away) = (self.policy()?.longest_lag(), self.left_ms.map(|ms| self.now_ms.abs_diff(ms)));
+        let longest = self.current_policy()?.longest_lag();
+        let away = self.left_ms.map(|ms| self.now_ms.abs_diff(ms));
         let is_recent = |away| longest.is_none_or(|longest| Duration::from_millis(away) < longest);
         Ok(number >= self.log.open().first && away.is_some_and(is_recent))
     }

@@ -190,6 +190,11 @@ impl World {
     }
 
     fn decide(&self, policy: Policy, left_ms: Option<i64>) -> Step {
+        self.decide_after_change([policy; 2], left_ms)
+    }
+
+    /// The topic's policy has changed since it was last read.
+    fn decide_after_change(&self, [known, current]: [Policy; 2], left_ms: Option<i64>) -> Step {
         let mut facts = Facts {
             log: self.log.clone(),
             active: ACTIVE,
@@ -211,8 +216,13 @@ impl World {
         loop {
             match facts.step() {
                 Ok(step) => return step,
-                Err(Question::Policy) => facts.answers.policy = Some(policy),
-                Err(Question::Confirm(condition)) => facts.answers.confirmed.push(condition),
+                Err(Question::Policy) => facts.answers.policy = Some(known),
+                Err(Question::Confirm(condition)) => {
+                    if condition == Condition::CurrentPolicy {
+                        facts.answers.policy = Some(current);
+                    }
+                    facts.answers.confirmed.push(condition);
+                }
                 Err(Question::Probe(role, offset)) => {
                     let fetched =
                         if role == Role::Active { &self.active } else { &self.standby }.fetch(offset);
@@ -355,6 +365,23 @@ fn a_standby_that_would_delete_a_new_copy_too_gets_none() {
     let step = world.decide(Policy { unapplied: Some("retention.ms"), ..Policy::default() }, None);
 
     assert!(matches!(&step, Step::Copy { lacks, .. } if *lacks == Some(0..1)), "{step:?}");
+}
+
+#[test]
+fn a_table_is_copied_anew_unless_the_tombstones_since_the_match_are_still_kept() {
+    let mut world = World::all()[1].after(Event::DirectWrite).unwrap();
+    world.memory.delivered = Delivered { end: 5, matched_from: Some(4), ..Delivered::default() };
+    world.clock = LEFT + 2 * 3_600_000;
+    let policy = |hours| Policy { tombstones: Some(Duration::from_hours(hours)), ..Policy::default() };
+
+    let keeps_history = [[24, 24], [1, 1], [24, 1]].map(|hours| {
+        match world.decide_after_change(hours.map(policy), Some(LEFT)) {
+            Step::Store { places: Some(places), .. } => places.is_whole,
+            other => panic!("{other:?}"),
+        }
+    });
+
+    assert_eq!(keeps_history, [true, false, false]);
 }
 
 #[test]
