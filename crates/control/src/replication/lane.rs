@@ -25,7 +25,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::{runtime::Handle, time::sleep};
+use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::sleep};
 use uuid::Uuid;
 
 /// How long a Fetch waits for records. Another partition joins the lane only after it.
@@ -123,6 +123,8 @@ struct Lane {
     source: Brokers,
     target: Brokers,
     partitions: BTreeMap<TopicPartition, Copying>,
+    /// Its last Fetch has returned half of its share or more, so records may be waiting.
+    is_behind: bool,
     /// Those that it leaves out of its fetches.
     idle: BTreeMap<TopicPartition, Copying>,
     /// The reads of the ends that they were compared with, and when they are checked next.
@@ -163,6 +165,7 @@ impl Lanes {
             source: Brokers::new(holder),
             target: Brokers::new(&link.target),
             partitions: BTreeMap::new(),
+            is_behind: false,
             idle: BTreeMap::new(),
             idle_compared: 0,
             idle_due: Now::ZERO,
@@ -205,7 +208,9 @@ impl Lane {
     }
 
     async fn copy(&mut self) -> Result<(), Fault> {
-        let mut fetched = self.fetch().await?;
+        let (share, loan) = self.fetch_bytes();
+        let mut fetched =
+            self.fetch(share + loan.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)).await?;
         self.note_transactions(&fetched);
         self.check();
         if self.kind.is_transactional
@@ -214,6 +219,7 @@ impl Lane {
             self.await_journal(&mut fetched).await;
         }
         let bytes: usize = fetched.iter().map(|(_, of)| of.records.len()).sum();
+        self.is_behind = bytes >= share / 2;
         if !self.is_awaited() {
             // One instance copies all topics with transactions, so they have the rate of all.
             let shares = if self.kind.is_transactional { self.link.view().share.instances() } else { 1 };
@@ -243,11 +249,10 @@ impl Lane {
         Ok(())
     }
 
-    /// `bytes`: what the last Fetch has returned. If it was nearly full, records are waiting.
+    /// `bytes`: what the last Fetch has returned.
     fn lingers(&self, bytes: usize) -> bool {
         let is_busy = bytes >= BUSY || (bytes > 0 && self.partitions.len() > ALWAYS_FETCHED);
-        let has_all = i32::try_from(bytes).is_ok_and(|bytes| bytes < self.fetch_bytes()[1] / 2);
-        is_busy && has_all && !self.is_synchronous()
+        is_busy && !self.is_behind && !self.is_synchronous()
     }
 
     /// Gives every second partition with a backlog to a further lane, which another core can run.
@@ -311,8 +316,10 @@ impl Lane {
     }
 
     /// Returns the partitions with records.
-    async fn fetch(&mut self) -> Result<Vec<(TopicPartition, Fetched)>, Fault> {
-        let (wanted, bytes) = (self.wanted(), self.fetch_bytes());
+    async fn fetch(&mut self, most_bytes: usize) -> Result<Vec<(TopicPartition, Fetched)>, Fault> {
+        let wanted = self.wanted();
+        let bytes =
+            [COPY_PARTITION_BYTES, most_bytes].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX));
         if wanted.is_empty() || !Rule::Progress.holds() {
             sleep(Duration::from_millis(WAIT_MS.into())).await;
             return Ok(Vec::new());
@@ -376,15 +383,16 @@ impl Lane {
         wanted.into_iter().map(|(log, of)| (log.clone(), of.rest.real)).collect()
     }
 
-    /// For each partition, and in all. With a rate, all lanes together fetch the bytes of one second.
-    fn fetch_bytes(&self) -> [i32; 2] {
+    /// Its share of a Fetch, and a loan up to that of a whole pair of brokers. With a rate, all lanes together fetch the bytes of one second.
+    fn fetch_bytes(&self) -> (usize, Option<OwnedSemaphorePermit>) {
         let [sources, targets] =
             [&self.link.source, &self.link.target].map(|of| of.cluster.topology.load().brokers.len().max(2));
         let rate =
             self.link.rate().filter(|_| !self.is_awaited()).and_then(|rate| usize::try_from(rate).ok());
-        let share =
-            rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES) / self.lanes.0.in_use().max(sources * targets);
-        [COPY_PARTITION_BYTES, share].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX))
+        let (all, pairs) = (rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES), sources * targets);
+        let share = all / self.lanes.0.in_use().max(pairs);
+        let lacking = Some(all / pairs - share).filter(|_| self.is_behind && rate.is_none());
+        (share, lacking.and_then(|bytes| self.lanes.0.borrow(bytes)))
     }
 
     /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.

@@ -10,11 +10,11 @@ pub const COPY_PLAIN_BATCH: usize = 64 << 20;
 pub const COPY_WINDOW: usize = 5;
 /// Bytes that one Fetch reads of a partition, and the most that is merged into one batch.
 pub const COPY_PARTITION_BYTES: usize = 1 << 20;
-/// Up to so many lanes of one standby are opened although their pair of brokers has one. Each has two connections.
+/// Further lanes of one standby: up to so many to keep synchronous ones narrow, and as many for backlogs. Each has two connections.
 pub const COPY_LANES: usize = 32;
 /// Partitions of a synchronous lane while further lanes may be opened. Each acknowledgement waits for a Fetch that names all of them.
 pub const COPY_LANE_PARTITIONS: usize = 32;
-/// Bytes of all fetches for one standby. Its lanes share them, and hold about as much again as batches to write.
+/// Bytes of all fetches for one standby. Its lanes share them, can borrow half as many, and hold about as much again as batches to write.
 pub const COPY_FETCH_BYTES: usize = 32 << 20;
 /// The longest gap that is filled in a copy without a closed place. Each place doubles it, so 10¹⁰ offsets have at most 24 places.
 pub const COPY_FILLED_GAP: i64 = 1_024;

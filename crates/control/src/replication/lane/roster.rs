@@ -2,9 +2,11 @@
 //!
 //! - A Fetch costs both sides time for each partition that it names, and a synchronous answer waits for one. So such lanes stay narrow.
 //! - A lane uses one core, and a broker serves one request of a connection at a time. So a lane with a backlog divides.
+//!
+//! Each reason has its own limit of lanes, so that a first copy does not leave synchronous partitions in a wide one.
 
 use pointsman_core::{
-    limits::{COPY_LANE_PARTITIONS, COPY_LANES},
+    limits::{COPY_FETCH_BYTES, COPY_LANE_PARTITIONS, COPY_LANES},
     log::ClusterId,
 };
 use std::{
@@ -14,7 +16,10 @@ use std::{
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
 };
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+
+/// Bytes that lanes with a backlog can borrow. Among many lanes each has a small share of the fetches, also if the others are idle.
+const SPARE_BYTES: usize = COPY_FETCH_BYTES / 2;
 
 /// What the partitions of a lane have in common.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,12 +44,16 @@ pub(super) struct Roster<T> {
     lanes: Mutex<BTreeMap<Route, Vec<Entrance<T>>>>,
     /// How many have a partition.
     in_use: Arc<AtomicUsize>,
+    /// What is left of [`SPARE_BYTES`].
+    spare: Arc<Semaphore>,
 }
 
 struct Entrance<T> {
     sender: mpsc::UnboundedSender<T>,
     /// Its partitions, with those that it has not taken yet.
     width: Arc<AtomicUsize>,
+    /// It was opened for the backlog of another lane.
+    is_divided: bool,
 }
 
 /// Where a lane takes its partitions.
@@ -58,7 +67,7 @@ pub(super) struct Exit<T> {
 
 impl<T> Default for Roster<T> {
     fn default() -> Self {
-        Self { lanes: Mutex::default(), in_use: Arc::default() }
+        Self { lanes: Mutex::default(), in_use: Arc::default(), spare: Arc::new(Semaphore::new(SPARE_BYTES)) }
     }
 }
 
@@ -67,23 +76,30 @@ impl<T> Roster<T> {
         self.in_use.load(Relaxed)
     }
 
+    /// Lends up to so many bytes until the result is dropped. Half of the rest stays for other lanes.
+    pub(super) fn borrow(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let bytes = u32::try_from(bytes.min(self.spare.available_permits() / 2)).ok()?;
+        self.spare.clone().try_acquire_many_owned(bytes).ok()
+    }
+
     /// Gives a partition to a lane. If that is a new one, the caller has to start it.
     pub(super) fn add(&self, route: Route, partition: T) -> Option<Exit<T>> {
         let mut all = self.lanes();
+        let is_full = route.kind.is_synchronous && count(all.values().flatten(), false) >= COPY_LANES;
         let lanes = all.entry(route).or_default();
         let widest = if route.kind.is_synchronous { COPY_LANE_PARTITIONS } else { usize::MAX };
         let used = lanes.iter().filter(|lane| lane.width() > 0);
-        let has_room = |lane: &&Entrance<T>| lane.width() < widest || self.in_use() >= COPY_LANES;
+        let has_room = |lane: &&Entrance<T>| lane.width() < widest || is_full;
         match used.min_by_key(|lane| lane.width()).filter(has_room) {
             Some(lane) => {
                 self.send(lane, partition);
                 None
             }
-            None => self.open(lanes, [partition].into_iter()),
+            None => self.open(lanes, false, [partition].into_iter()),
         }
     }
 
-    /// Gives these partitions a lane of their own, as [`add`](Self::add) does. It takes none if the route has a lane for each core.
+    /// Gives these partitions a lane of their own, as [`add`](Self::add) does. It takes none if the route has divided for each further core.
     pub(super) fn divide(
         &self,
         route: Route,
@@ -91,19 +107,25 @@ impl<T> Roster<T> {
         half: impl Iterator<Item = T>,
     ) -> Option<Exit<T>> {
         let mut all = self.lanes();
+        let is_full = count(all.values().flatten(), true) >= COPY_LANES;
         let lanes = all.entry(route).or_default();
-        let used = lanes.iter().filter(|lane| lane.width() > 0).count();
-        if used < cores && self.in_use() < COPY_LANES { self.open(lanes, half) } else { None }
+        if is_full || count(lanes.iter(), true) + 1 >= cores { None } else { self.open(lanes, true, half) }
     }
 
-    fn open(&self, lanes: &mut Vec<Entrance<T>>, partitions: impl Iterator<Item = T>) -> Option<Exit<T>> {
+    fn open(
+        &self,
+        lanes: &mut Vec<Entrance<T>>,
+        is_divided: bool,
+        partitions: impl Iterator<Item = T>,
+    ) -> Option<Exit<T>> {
         let mut exit = None;
         let at = lanes.iter().position(|lane| lane.width() == 0).unwrap_or_else(|| {
             let ((sender, receiver), width) = (mpsc::unbounded_channel(), Arc::<AtomicUsize>::default());
             exit = Some(Exit { receiver, width: width.clone(), in_use: self.in_use.clone(), taken: 0 });
-            lanes.push(Entrance { sender, width });
+            lanes.push(Entrance { sender, width, is_divided });
             lanes.len() - 1
         });
+        lanes[at].is_divided = is_divided;
         partitions.for_each(|partition| self.send(&lanes[at], partition));
         exit
     }
@@ -119,6 +141,11 @@ impl<T> Roster<T> {
     fn lanes(&self) -> MutexGuard<'_, BTreeMap<Route, Vec<Entrance<T>>>> {
         self.lanes.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The lanes of one origin that have a partition.
+fn count<'a, T: 'a>(lanes: impl Iterator<Item = &'a Entrance<T>>, is_divided: bool) -> usize {
+    lanes.filter(|lane| lane.is_divided == is_divided && lane.width() > 0).count()
 }
 
 impl<T> Entrance<T> {
@@ -194,6 +221,37 @@ mod tests {
         assert_eq!((widths(&mut second), roster.in_use()), (vec![2], 2));
         assert!(roster.divide(route, 2, &mut rest).is_none());
         assert_eq!(rest, 0..3);
+    }
+
+    #[test]
+    fn a_narrow_lane_divides_beside_many_others() {
+        let (roster, route) = (Roster::default(), route(1, true));
+        let _narrow = add(&roster, route, COPY_LANES * COPY_LANE_PARTITIONS);
+
+        assert_eq!([0, 1].map(|_| roster.divide(route, 2, 0..2).is_some()), [true, false]);
+    }
+
+    #[test]
+    fn divided_lanes_have_a_limit_and_leave_synchronous_ones_narrow() {
+        let roster = Roster::default();
+        let _first = add(&roster, route(1, false), 100);
+
+        let divided = (0..100).filter_map(|_| roster.divide(route(1, false), 100, 0..1)).count();
+        let mut narrow = add(&roster, route(1, true), 2 * COPY_LANE_PARTITIONS);
+
+        assert_eq!((divided, widths(&mut narrow)), (COPY_LANES, vec![COPY_LANE_PARTITIONS; 2]));
+    }
+
+    #[test]
+    fn all_loans_fit_into_the_spare_bytes_and_return_to_them() {
+        let roster = Roster::<usize>::default();
+
+        let loans = Vec::from_iter((0..COPY_LANES).filter_map(|_| roster.borrow(SPARE_BYTES)));
+        let lent = Vec::from_iter(loans.into_iter().map(|loan| loan.num_permits()));
+
+        assert_eq!(lent[..2], [SPARE_BYTES / 2, SPARE_BYTES / 4]);
+        assert!(lent.iter().sum::<usize>() <= SPARE_BYTES);
+        assert_eq!(roster.borrow(1000).unwrap().num_permits(), 1000);
     }
 
     #[test]
