@@ -48,6 +48,11 @@ impl Coordinators {
         self.nodes.contains_key(group)
     }
 
+    /// The coordinator of a group, if it is known.
+    pub(crate) fn node(&self, group: &str) -> Option<i32> {
+        self.nodes.get(group).copied()
+    }
+
     pub(crate) fn forget(&mut self, group: &str) {
         self.nodes.remove(group);
     }

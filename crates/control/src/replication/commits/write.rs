@@ -7,8 +7,10 @@ use crate::{
     },
     replication::link::{Fault, Link},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
+/// Commits for one coordinator under one permit. It serves them one after another, and a switch waits only a second for them.
+const AT_ONCE: usize = 16;
 /// Stands for the deletion of a commit. Consumers take it for none.
 pub(super) const DELETED: Commit = Commit { offset: -1, metadata: String::new() };
 
@@ -47,10 +49,39 @@ pub(super) async fn write_each(
     link: &Link,
     commits: ByGroup<Commits>,
 ) -> Vec<Arc<str>> {
-    if commits.is_empty() {
-        return Vec::new();
+    let mut taken = Vec::new();
+    for round in rounds(commits, |group| coordinators.node(group)) {
+        let _writing = link.begin_write().await;
+        let Ok(answers) = coordinators.call(Call::Write, round).await else { break };
+        taken.extend(answers.into_iter().filter_map(|(group, answer)| answer.is_ok().then_some(group)));
     }
-    let _writing = link.begin_write().await;
-    let answers = coordinators.call(Call::Write, commits).await.unwrap_or_default();
-    answers.into_iter().filter_map(|(group, answer)| answer.is_ok().then_some(group)).collect()
+    taken
+}
+
+/// Divides the groups so that no round has more than [`AT_ONCE`] of one coordinator.
+fn rounds<T>(groups: ByGroup<T>, node: impl Fn(&str) -> Option<i32>) -> Vec<ByGroup<T>> {
+    let (mut rounds, mut counts) = (Vec::<ByGroup<T>>::new(), BTreeMap::<_, usize>::new());
+    for (group, value) in groups {
+        let count = counts.entry(node(&group)).or_default();
+        let round = *count / AT_ONCE;
+        *count += 1;
+        rounds.resize_with(rounds.len().max(round + 1), ByGroup::new);
+        rounds[round].insert(group, value);
+    }
+    rounds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn coordinators_share_a_round_and_none_gets_too_much_in_it() {
+        let of = |name: &'static str, count| (0..count).map(move |at| (format!("{name}{at}").into(), ()));
+        let groups = ByGroup::from_iter(of("busy", 2 * AT_ONCE + 1).chain(of("quiet", 3)));
+
+        let rounds = rounds(groups, |group| Some(group.starts_with("busy").into()));
+
+        assert_eq!(Vec::from_iter(rounds.iter().map(ByGroup::len)), [AT_ONCE + 3, AT_ONCE, 1]);
+    }
 }
