@@ -2,6 +2,7 @@
 
 import json
 import os
+import time
 from collections import defaultdict
 from functools import partial
 
@@ -18,11 +19,11 @@ def main() -> None:
     rate, value = round(1 / spec.interval), os.urandom(VALUE_BYTES)
     pending: defaultdict[int, list[int]] = defaultdict(list)
 
-    def delivered(second: int, problem: KafkaError | None, message: Message) -> None:
+    def delivered(second: int, late: float, problem: KafkaError | None, message: Message) -> None:
         if problem is not None:
             error(problem, problem.fatal())
             return
-        pending[second].append(round((message.latency() or 0) * 1e6))
+        pending[second].append(round((late + (message.latency() or 0)) * 1e6))
         # A line for each record would take as much CPU time as the brokers.
         if len(pending[second]) == rate:
             emit("note", msg=json.dumps([second, pending.pop(second)]))
@@ -31,9 +32,11 @@ def main() -> None:
     settings = {"enable.idempotence": True, "queue.buffering.max.messages": 0}
     producer = Producer({"bootstrap.servers": spec.bootstrap, **settings})
     emit("note", msg="started")
+    start = time.monotonic()
     # poll() rounds down to whole milliseconds, and would spin through the last one.
     for seq in spec.numbered(stop, lambda seconds: producer.poll(seconds + 0.001)):
-        producer.produce(spec.topic, value, str(seq), on_delivery=partial(delivered, seq // rate))
+        late = max(0.0, time.monotonic() - start - seq * spec.interval)
+        producer.produce(spec.topic, value, str(seq), on_delivery=partial(delivered, seq // rate, late))
         if seq % POLL_EVERY == 0:
             producer.poll(0)
     producer.flush(spec.flush)

@@ -319,7 +319,12 @@ public final class Jobs {
     private int commit() throws Exception {
         JsonNode groups = job.get("groups");
         List<Future<Void>> answers = new ArrayList<>();
-        try (AdminClient admin = AdminClient.create(settings("bootstrap", Map.of()))) {
+        // A client has one request in flight to a coordinator, which is too slow for thousands of groups.
+        List<AdminClient> admins = new ArrayList<>();
+        try {
+            while (admins.size() < 16) {
+                admins.add(AdminClient.create(settings("bootstrap", Map.of())));
+            }
             long start = System.nanoTime(), gap = number("interval_ms") * 1_000_000 / groups.size();
             for (int n = 0; n < number("turns") * groups.size(); n++) {
                 LockSupport.parkNanos(start + (n + 1) * gap - System.nanoTime());
@@ -329,11 +334,14 @@ public final class Jobs {
                     answers.get(n - groups.size()).get();
                 }
                 var offset = new OffsetAndMetadata(index + number("first_turn") + n / groups.size());
+                AdminClient admin = admins.get(index % admins.size());
                 answers.add(admin.alterConsumerGroupOffsets(groups.get(index).asText(), Map.of(new TopicPartition(topic, 0), offset)).all());
             }
             for (var answer : answers) {
                 answer.get();
             }
+        } finally {
+            admins.forEach(AdminClient::close);
         }
         return answers.size();
     }

@@ -54,6 +54,7 @@ impl Groups {
         lines.extend(
             [
                 ("commits/s", None, commits / seconds),
+                ("seconds between two commits of a group", Some(1.1), seconds / self.turns as f64),
                 ("CPU ms per commit", MOST, cpu / commits * 1e3),
                 ("seconds until the standby has the last commit", None, delay),
                 ("those seconds per 1,000 groups", MOST, delay / count as f64 * 1e3),

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::distance::{behind_relays, start_relays};
-use super::growth::{self, Line, Meters, PARTITIONS};
+use super::growth::{self, Line, Meters};
 use super::options::Options;
 use crate::drill::replication::Report;
 use crate::drill::replication::stage::{REPLICATED, Stage};
 use crate::drill::traffic::table::Figure;
 
+/// Few, so that each needs many passes.
+const PARTITIONS: usize = 2;
 /// Records that are copied before the standby is cut off: one in each partition.
 const COPIED: u64 = PARTITIONS as u64;
 
@@ -28,7 +30,7 @@ pub(super) fn run(options: &Options, report: &mut Report) {
     });
 }
 
-/// Measures from the return of the primary until the secondary has all records.
+/// Measures from the first delivery until the secondary has all records.
 fn measure(
     stage: &mut Stage,
     topic: &str,
@@ -50,10 +52,13 @@ fn measure(
     drop(primary);
     let _secondary = connect(stage, 1)?;
     stage.wait_active(1)?;
-    let late = total.saturating_sub(stage.end(1, topic)?);
+    let copied = stage.end(1, topic)?;
 
-    let (meters, start) = (Meters::start(stage)?, Instant::now());
     let _primary = connect(stage, 0)?;
+    // The time until the return is noticed does not grow with the size, and would flatter the ratio.
+    stage.wait_end(1, topic, copied + 1)?;
+    let late = total.saturating_sub(stage.end(1, topic)?);
+    let (meters, start) = (Meters::start(stage)?, Instant::now());
     growth::wait_records(stage, topic, total)?;
     let lines = meters.per_gigabyte(late, start.elapsed().as_secs_f64())?;
 

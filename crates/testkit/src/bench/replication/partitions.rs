@@ -1,7 +1,7 @@
 //! The part `partitions`: the latency of librdkafka's idempotent producer with small batches on many partitions.
 //!
 //! The producer's first note says that it has started. Each further note has the number of a second and the latencies of the records
-//! that were due in it. It comes when all of them are acknowledged.
+//! that were due in it, from then on. It comes when all of them are acknowledged.
 
 use std::ops::Range;
 use std::time::Instant;
@@ -96,6 +96,7 @@ fn proxied(
         if is_synchronous {
             stage.wait_protected(true)?;
         }
+        producer.wait_caught_up(stage)?;
         // The switch also holds records that were sent just before it.
         let (first, begun) = (producer.second().saturating_sub(1), Instant::now());
         stage.switch(cluster)?;
@@ -130,6 +131,16 @@ impl Producer {
 
     fn second(&self) -> u64 {
         self.start.elapsed().as_secs()
+    }
+
+    /// Waits until no earlier phase has a backlog.
+    fn wait_caught_up(&self, stage: &Stage) -> Result<(), String> {
+        stage.poll(|| {
+            let second = self.second();
+            self.latencies(stage, second..second + 1)?;
+            let behind = self.second().saturating_sub(second + 1);
+            if behind == 0 { Ok(()) } else { Err(format!("the producer is {behind} s behind")) }
+        })
     }
 
     /// Waits until all records of these seconds are acknowledged.
