@@ -119,6 +119,7 @@ pub(crate) fn group_members(kind: ClientKind) -> Result<Program, String> {
 }
 
 /// A producer of librdkafka that reports the latency of each record.
+#[cfg(feature = "bench")]
 pub(crate) fn latency_producer() -> Result<Program, String> {
     python("latency_librdkafka.py", include_str!("../../clients/python/latency_librdkafka.py"))
 }

@@ -11,9 +11,11 @@ mod install;
 pub(crate) mod java;
 
 pub use driver::{Driver, DriverSpec, Event, Mode, TxnEnd};
+#[cfg(feature = "bench")]
+pub(crate) use install::latency_producer;
 pub(crate) use install::{
     CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, group_members, kafkajs,
-    latency_producer, spark,
+    spark,
 };
 pub use install::{Program, install, kafkajs_overlap, kafkajs_reconnect, share_consumer};
 pub use java::{flink, transforms};

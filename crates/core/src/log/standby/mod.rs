@@ -1,6 +1,6 @@
 //! The copy of one partition on one standby, as a state machine (`docs/decisions/0048-the-copy-is-checked.md`).
 //!
-//! Its state is the stored [`Stage`](super::Stage) and a [`Memory`] that may be lost at any time. [`Facts::step`] returns the next [`Step`], or a
+//! Its state is the stored [`Stage`] and a [`Memory`] that may be lost at any time. [`Facts::step`] returns the next [`Step`], or a
 //! [`Question`] that the caller has to answer first. It takes nothing about a cluster's records from memory.
 //!
 //! ```text

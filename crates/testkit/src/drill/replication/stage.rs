@@ -88,6 +88,7 @@ impl Stage {
     }
 
     /// As [`Self::start`], for logs that do not fit into memory. Each cluster removes its own when it is dropped.
+    #[cfg(feature = "bench")]
     pub(crate) fn on_disk(deployment: &Deployment) -> Result<Self, String> {
         let dir = results_dir()?;
         // A cluster's directory is its name, joined to the run's directory. An absolute name replaces that.
