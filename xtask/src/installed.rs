@@ -36,6 +36,7 @@ impl Installation {
         fs::create_dir_all(&away).map_err(|error| format!("{}: {error}", away.display()))?;
         let target = tidy::root().join("target/installed");
         let repository = repository(&target)?;
+        forget_own_crates(&target)?;
         let messages =
             fs::File::create(away.join(MESSAGES)).map_err(|error| format!("{MESSAGES}: {error}"))?;
         let cargo = install(&away, &repository, &target, priority)
@@ -50,7 +51,9 @@ impl Installation {
         done("cargo install", self.cargo.wait())?;
         let messages = fs::read_to_string(self.away.join(MESSAGES)).unwrap_or_default();
         let mut messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        if !messages.any(|built| built["executable"].is_string() && built["profile"]["opt_level"] == "3") {
+        let is_optimised =
+            |built: &Value| built["executable"].is_string() && built["profile"]["opt_level"] == "3";
+        if !messages.any(|built| is_optimised(&built) && built["fresh"] == false) {
             return Err("cargo install built no optimised binary".into());
         }
         let mut demo = Command::new(self.away.join("bin/pointsman"));
@@ -78,6 +81,15 @@ fn repository(target: &Path) -> Result<PathBuf, String> {
         done(&format!("git {words}"), git.current_dir(tidy::root()).status())?;
     }
     Ok(repository)
+}
+
+/// Cargo takes the files of a Git checkout for unchanged. So it would install what an earlier run has built from another commit.
+fn forget_own_crates(target: &Path) -> Result<(), String> {
+    let built = fs::read_dir(target.join("release/.fingerprint")).into_iter().flatten().flatten();
+    let mut own = built.filter(|entry| entry.file_name().to_string_lossy().starts_with("pointsman-"));
+    own.try_for_each(|entry| {
+        fs::remove_dir_all(entry.path()).map_err(|error| format!("{}: {error}", entry.path().display()))
+    })
 }
 
 fn install(away: &Path, repository: &Path, target: &Path, priority: Priority) -> Command {
