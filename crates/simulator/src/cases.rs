@@ -43,6 +43,11 @@ const JOINS_AND_SWITCHES: &[Step] = &[
 /// Coincidences that drawn steps seldom have. Each has to pass.
 const RARE: &[Case] = &[
     case("switch-while-members-join", plain, JOINS_AND_SWITCHES),
+    case(
+        "switch-during-a-rebalance",
+        |usual| Setup { is_replicated: false, ..plain(usual) },
+        JOINS_AND_SWITCHES,
+    ),
     case("destroyed-for-good", plain, &[DESTROY]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
@@ -283,11 +288,6 @@ const FAILING: &[Case] = &[
         &[SWITCH, KILL.fault(70, RESTART), RETURN.pause(80), KILL.fault(700, RESTART).pause(1_700), RETURN],
     ),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
-    case(
-        "switch-during-a-rebalance",
-        |usual| Setup { is_replicated: false, ..plain(usual) },
-        JOINS_AND_SWITCHES,
-    ),
     case(
         "switch-points-fail-over-and-back",
         switch_points,

@@ -86,6 +86,7 @@ fn rare_coincidences_have_no_violation() {
         "write-after-a-switch",
         "restart-during-a-switch",
         "switch-while-members-join",
+        "switch-during-a-rebalance",
         "former-chain-is-destroyed-twice",
         "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
@@ -235,7 +236,6 @@ fn the_open_faults_are_still_found() {
     for (case, violation) in [
         ("old-cluster-fails-after-a-switch", REREAD),
         ("switch-points-fail-over-and-back", REREAD),
-        ("switch-during-a-rebalance", REREAD),
         ("failover-before-a-group-goes-back", DUPLICATE),
     ] {
         assert!(
