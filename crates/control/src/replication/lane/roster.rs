@@ -109,7 +109,9 @@ impl<T> Roster<T> {
         let mut all = self.lanes();
         let is_full = count(all.values().flatten(), true) >= COPY_LANES;
         let lanes = all.entry(route).or_default();
-        if is_full || count(lanes.iter(), true) + 1 >= cores { None } else { self.open(lanes, true, half) }
+        // Narrow lanes count as one, however many there are.
+        let used = count(lanes.iter(), true) + count(lanes.iter(), false).min(1);
+        if is_full || used >= cores { None } else { self.open(lanes, true, half) }
     }
 
     fn open(
@@ -221,6 +223,20 @@ mod tests {
         assert_eq!((widths(&mut second), roster.in_use()), (vec![2], 2));
         assert!(roster.divide(route, 2, &mut rest).is_none());
         assert_eq!(rest, 0..3);
+    }
+
+    #[test]
+    fn a_divided_lane_divides_again_when_it_is_left_alone() {
+        let (roster, route) = (Roster::default(), route(1, false));
+        let mut first = add(&roster, route, 4);
+        let _second = roster.divide(route, 2, 0..2);
+        assert_eq!(widths(&mut first), [4]);
+
+        first[0].report(0);
+        roster.divide(route, 2, 0..1);
+
+        assert_eq!((widths(&mut first), roster.in_use()), (vec![1], 2));
+        assert!(roster.divide(route, 2, 0..1).is_none());
     }
 
     #[test]
