@@ -58,6 +58,9 @@ fn measure(
     // The time until the return is noticed does not grow with the size, and would flatter the ratio.
     stage.wait_end(1, topic, copied + 1)?;
     let late = total.saturating_sub(stage.end(1, topic)?);
+    if late == 0 {
+        return Err(format!("{megabytes} MB were delivered too fast to be measured: raise --late-megabytes"));
+    }
     let (meters, start) = (Meters::start(stage)?, Instant::now());
     growth::wait_records(stage, topic, total)?;
     let lines = meters.per_gigabyte(late, start.elapsed().as_secs_f64())?;
