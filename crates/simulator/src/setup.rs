@@ -79,6 +79,8 @@ pub(crate) struct Setup {
     /// A lean day of transactions on an asynchronous chain.
     pub(crate) is_lagging: bool,
     pub(crate) synchronous: Option<Synchronous>,
+    /// With `without_standby: refuse`. Only [`Synchronous::Clean`] has that key.
+    pub(crate) refuses_without_standby: bool,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
     pub(crate) fails_back: bool,
@@ -286,6 +288,7 @@ impl Setup {
             rebalance_delay: Duration::ZERO,
             peers: None,
             synchronous: None,
+            refuses_without_standby: false,
             ignores_permit: false,
         }
     }
@@ -398,7 +401,7 @@ impl Setup {
             let keys = match day {
                 Synchronous::Lean => "timeout: 500ms",
                 Synchronous::Transactions => "timeout: 20s",
-
+                Synchronous::Clean if self.refuses_without_standby => "without_standby: refuse",
                 Synchronous::Clean => return "replication: synchronous".to_owned(),
                 Synchronous::Unclean => "timeout: 1s, unclean_failover: true",
             };
