@@ -10,6 +10,7 @@ mod etcd;
 mod family;
 mod http;
 mod instance;
+mod known;
 mod log;
 mod machine;
 mod observer;
@@ -25,6 +26,7 @@ mod synchronous;
 mod sys;
 
 use clap::{Parser, builder::PossibleValuesParser};
+use known::Met;
 use pointsman_core::log::Rule;
 use seed::Manner;
 use std::{
@@ -62,10 +64,20 @@ struct Options {
     /// Switch off a rule of replication. Some seeds with that kind of replication must then fail.
     #[arg(long, value_name = "RULE", value_parser = Rule::ALL.map(|(name, _)| name))]
     without: Option<String>,
+    /// Draw also the days that meet a known fault.
+    #[arg(long)]
+    meet_known_faults: bool,
+    /// Print the case of each known fault, the seeds that show it, and the judge's finding.
+    #[arg(long, exclusive = true)]
+    list_known_faults: bool,
 }
 
 fn main() -> io::Result<ExitCode> {
     let options = Options::parse();
+    if options.list_known_faults {
+        known::print();
+        return Ok(ExitCode::SUCCESS);
+    }
     if let Some((_, rule)) = Rule::ALL.into_iter().find(|(name, _)| Some(*name) == options.without.as_deref())
     {
         rule.switch_off();
@@ -81,6 +93,11 @@ fn main() -> io::Result<ExitCode> {
         case: cases::all().find(|case| Some(case.name) == options.case.as_deref()),
         reports_all: options.seed.is_some(),
     };
+    known::meet(match manner.case {
+        _ if options.meet_known_faults => Met::All,
+        Some(case) => Met::Case(case.name),
+        None => Met::None,
+    });
     let passed = match options.seed {
         Some(seed) => {
             sys::process::pin(0);

@@ -2,7 +2,7 @@
 
 use crate::{
     cases::Case,
-    family, log, peers, plan,
+    family, known, log, peers, plan,
     play::Play,
     setup::{self, Setup},
     sys,
@@ -80,7 +80,8 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
         let off = Rule::ALL.into_iter().find(|(_, rule)| !rule.holds());
         let flag = off.map_or(flag.to_owned(), |(name, _)| format!("{flag} --without {name}"));
         let case = case.map(|case| format!(" --case {}", case.name)).unwrap_or_default();
-        lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag}{case} --log info\n"));
+        let met = known::option();
+        lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag}{case}{met} --log info\n"));
     }
     if reports_all || !has_passed {
         // One write, because other processes print too.

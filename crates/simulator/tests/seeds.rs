@@ -229,22 +229,6 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
     simulate("--case destroyed-for-good --seed 0");
 }
 
-/// The page Guarantees describes them. When one is fixed, its case joins the rare coincidences.
-#[test]
-#[ignore = "needs minutes"]
-fn the_open_faults_are_still_found() {
-    for (case, violation) in [
-        ("old-cluster-fails-after-a-switch", REREAD),
-        ("switch-points-fail-over-and-back", REREAD),
-        ("failover-before-a-group-goes-back", DUPLICATE),
-    ] {
-        assert!(
-            (0..SEARCHED).any(|seed| finds(&format!("--case {case} --seed {seed}"), violation)),
-            "{case}"
-        );
-    }
-}
-
 /// Where the absence of a rule is looked for.
 enum Among {
     /// From this seed on, with this step.
