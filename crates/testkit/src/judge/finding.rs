@@ -57,6 +57,12 @@ pub enum Kind {
     FalseGreen,
     /// A reader got an offset that was deleted through Pointsman before it started.
     DeletedRead,
+    /// The end of a partition was below an offset that the reader had seen before.
+    EndWentBack,
+    /// The start of a partition has moved without retention or a deletion.
+    StartMoved,
+    /// A reader had all records of a partition, and stayed before its end.
+    ShortOfEnd,
     /// A reader lacks a record that was not copied when its cluster was lost for good.
     Lost,
     /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`], unless the newer one follows again.
@@ -105,6 +111,9 @@ impl Kind {
             Self::Vanished => (Class::Fault, "records gone before their retention"),
             Self::FalseGreen => (Class::Fault, "records missing under a green verdict"),
             Self::DeletedRead => (Class::Fault, "deleted records consumed"),
+            Self::EndWentBack => (Class::Fault, "ends of logs that went back"),
+            Self::StartMoved => (Class::Fault, "starts of logs that moved without a cause"),
+            Self::ShortOfEnd => (Class::Fault, "ends of logs that a reader cannot reach"),
             Self::Lost => (Class::NeedsCopy, "uncopied records lost with their cluster"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),
             Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),

@@ -4,6 +4,7 @@
 //! Only an event excuses a finding, and only as far as its row of the [`promises`] says. Times count from any origin that all clients share.
 
 mod custody;
+mod ends;
 mod finding;
 mod outage;
 pub mod promises;
@@ -14,6 +15,7 @@ mod windows;
 mod writer;
 
 pub use custody::{Claim, Custody, Holding};
+pub use ends::Lookup;
 pub use finding::{Class, Finding, Kind};
 
 use std::collections::{BTreeMap, HashSet};
@@ -155,6 +157,8 @@ pub struct Reader {
     pub commits: Option<Vec<(Duration, u32, u64)>>,
     /// Its records, in the order in which it got them.
     pub reads: Vec<Read>,
+    /// The starts and ends of partitions that it has asked for, in the order of time.
+    pub lookups: Vec<Lookup>,
     /// The errors that its application got.
     pub errors: Vec<Error>,
 }
@@ -222,7 +226,11 @@ impl Day {
         for topic in &self.topics {
             let (evidence, mut offsets) = (Evidence::new(topic, self), reader::Offsets::default());
             verdicts.extend(topic.writers.iter().map(|each| writer::judge(&evidence, each)));
-            verdicts.extend(topic.readers.iter().map(|each| reader::judge(&evidence, each, &mut offsets)));
+            for each in &topic.readers {
+                let mut verdict = reader::judge(&evidence, each, &mut offsets);
+                ends::judge(&evidence, each, &mut verdict);
+                verdicts.push(verdict);
+            }
         }
         verdicts
     }

@@ -1,6 +1,7 @@
 //! Each kind of finding, and the limits of each excuse.
 
 mod custody;
+mod ends;
 
 use super::Kind::*;
 use super::*;

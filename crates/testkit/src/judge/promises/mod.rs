@@ -102,6 +102,10 @@ pub enum Effect {
     Stranded,
     /// Records that one cluster without Pointsman loses too. The [`Custody`](super::Custody) names them.
     Released(&'static str),
+    /// The end of a log goes back.
+    EndBack,
+    /// The start and the end of a log become those of another cluster.
+    OtherEnds,
     /// The standby can lack records that it has had, until they are copied again.
     CopiedAgain,
     /// A truncated record gets a second offset.

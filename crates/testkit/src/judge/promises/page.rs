@@ -160,6 +160,8 @@ impl Effect {
             Self::Session => "`session.timeout.ms` for groups",
             Self::History => "the outage for readers of its records",
             Self::CopiedAgain => "second copies, until they are made again",
+            Self::EndBack => "the end of a log goes back",
+            Self::OtherEnds => "a log gets the other cluster's start and end",
             Self::TruncatedAgain => "truncated records that were read",
             Self::OffsetsAgain => "their offsets, which other records then get",
             Self::Renumbered => "records of the next 4 s, at new offsets",

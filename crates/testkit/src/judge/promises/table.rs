@@ -40,7 +40,7 @@ const OUT_OF_SYNC: Effect = SynchronousPause(5);
 
 const ELECTION: Promise = Promise {
     event: Event::UncleanElection,
-    lost: &[Released("truncated records without a copy"), CopiedAgain],
+    lost: &[Released("truncated records without a copy"), EndBack, CopiedAgain],
     repeated: &[TruncatedAgain, OffsetsAgain],
     reordered: &[TruncatedLate],
     paused: &[Pause(2), OUT_OF_SYNC],
@@ -52,7 +52,7 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { modes: &[Synchronous, Asynchronous, FirstCopy, OneLog], ..SWITCH },
     Promise {
         modes: &[SwitchPoint],
-        lost: &[Stranded, Other("`latest` can skip")],
+        lost: &[Stranded, Other("`latest` can skip"), OtherEnds],
         repeated: &[RESENT_AFTER_FAULT, Uncommitted],
         reordered: &[Other("reads until the member rejoins")],
         errors: &[ConsumerError],
@@ -62,7 +62,7 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { modes: &[IdenticalOffsets], repeated: &[Uncommitted], errors: &[ConsumerError], ..SWITCH },
     Promise {
         modes: &[MirrorMaker],
-        lost: &[Other("up to 5 offsets of a partition may be uncopied")],
+        lost: &[Other("up to 5 offsets of a partition may be uncopied"), OtherEnds],
         repeated: &[Other("reads since the checkpoint")],
         reordered: &[Other("late copies")],
         errors: &[ConsumerError],
@@ -108,14 +108,14 @@ pub(super) const ROWS: &[Promise] = &[
     },
     Promise {
         modes: &[SwitchPoint],
-        lost: &[Stranded],
+        lost: &[Stranded, OtherEnds],
         repeated: &[Resent, Uncommitted],
         reordered: &[UnreadLate, Retried],
         ..FAILOVER
     },
     Promise {
         modes: &[IdenticalOffsets],
-        lost: &[Other("uncopied records")],
+        lost: &[Other("uncopied records"), EndBack],
         repeated: &[ResentPlain, Uncommitted],
         reordered: &[Retried],
         errors: &[Other("producers of uncopied records can fail"), ConsumerError, ProducerError],
@@ -123,7 +123,7 @@ pub(super) const ROWS: &[Promise] = &[
     },
     Promise {
         modes: &[MirrorMaker],
-        lost: &[Other("uncopied records")],
+        lost: &[Other("uncopied records"), OtherEnds],
         repeated: &[Resent, Other("reads since the checkpoint")],
         reordered: &[Other("late copies"), Retried],
         ..FAILOVER
@@ -206,7 +206,7 @@ pub(super) const ROWS: &[Promise] = &[
 const PASSTHROUGH: Promise = Promise {
     event: Event::Failover,
     modes: &[Passthrough],
-    lost: &[Other("anything: offsets are not translated")],
+    lost: &[Other("anything: offsets are not translated"), OtherEnds],
     repeated: &[Other("anything")],
     reordered: &[Other("batches in flight")],
     errors: &[Other("any")],
