@@ -50,6 +50,7 @@ pub mod rng;
 pub mod security;
 #[cfg(feature = "sim")]
 pub mod sim;
+pub mod sites;
 pub mod skip;
 #[cfg(any(feature = "shipped", feature = "launch"))]
 pub mod tools;

@@ -51,6 +51,16 @@ pub enum Kind {
     Silence,
     /// The standby lacked a record for which the copier has had the time.
     Uncopied,
+    /// A client has waited although its links and those of a majority of instances were stable.
+    Unserved,
+    /// The standby lacked a record, although an instance of the majority has reached both clusters for long enough.
+    CopyStalled,
+    /// A record was acknowledged without a copy while the standby had to be in sync.
+    Unprotected,
+    /// The chain has left a cluster that a majority of instances reached.
+    NeedlessFailover,
+    /// A destroyed cluster has taken more records with it than Pointsman had called uncopied.
+    Unannounced,
     /// A record has left the last cluster that had it, before its owner gave it up.
     Vanished,
     /// A cluster lacked a record while the verdict was green, and Pointsman has had the time to notice.
@@ -108,6 +118,11 @@ impl Kind {
             Self::UnexpectedError => (Class::Fault, "application errors without a cause"),
             Self::Silence => (Class::Fault, "pauses above the bound"),
             Self::Uncopied => (Class::Fault, "records that the copier has left behind"),
+            Self::Unserved => (Class::Fault, "clients that a majority could have served"),
+            Self::CopyStalled => (Class::Fault, "records that an instance could have copied"),
+            Self::Unprotected => (Class::Fault, "records acknowledged without their copy"),
+            Self::NeedlessFailover => (Class::Fault, "failovers without a reason"),
+            Self::Unannounced => (Class::Fault, "losses above what was announced"),
             Self::Vanished => (Class::Fault, "records gone before their retention"),
             Self::FalseGreen => (Class::Fault, "records missing under a green verdict"),
             Self::DeletedRead => (Class::Fault, "deleted records consumed"),

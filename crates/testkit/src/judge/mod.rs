@@ -7,6 +7,7 @@ mod custody;
 mod ends;
 mod finding;
 mod outage;
+mod partition;
 pub mod promises;
 mod reader;
 #[cfg(test)]
@@ -17,11 +18,13 @@ mod writer;
 pub use custody::{Claim, Custody, Holding};
 pub use ends::Lookup;
 pub use finding::{Class, Finding, Kind};
+pub use partition::{Announcement, Cause, Move, Network};
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::sites::Site;
 use outage::{Outage, Written};
 use promises::{Effect, Event, Mode};
 
@@ -36,6 +39,8 @@ pub struct Day {
     pub settling: Duration,
     /// Whether no load of a machine can stretch the times. Only then are pauses judged.
     pub is_virtual: bool,
+    /// On three sites: what has happened to their links. The pauses of clients with a site are then judged on any clock.
+    pub network: Option<Network>,
 }
 
 /// A topic with its clients.
@@ -55,6 +60,8 @@ pub struct Topic {
     pub copies: Vec<Copied>,
     /// What became of its records on the brokers.
     pub custody: Custody,
+    /// On three sites: what Pointsman has said of its copy, at least before a cluster was destroyed. In the order of time.
+    pub announcements: Vec<Announcement>,
 }
 
 /// An event of the day.
@@ -93,6 +100,8 @@ pub struct Copied {
 pub struct Writer {
     /// Its name in findings.
     pub name: String,
+    /// On three sites: where it is, if it writes all day. Without one it reaches all instances.
+    pub site: Option<Site>,
     /// Without idempotence Kafka itself does not keep the order of retried records.
     pub is_idempotent: bool,
     /// Whether it bypasses Pointsman.
@@ -143,6 +152,8 @@ pub enum Outcome {
 pub struct Reader {
     /// Its name in findings.
     pub name: String,
+    /// On three sites: where it is. Without one it reaches all instances.
+    pub site: Option<Site>,
     /// When it started.
     pub started: Duration,
     /// Whether it needs only the records that were written after its first read. Not for tables.
@@ -222,6 +233,9 @@ struct Evidence<'a> {
 impl Day {
     /// Returns a verdict for each client.
     pub fn judge(&self) -> Vec<Verdict> {
+        if let Some(network) = &self.network {
+            return partition::judge(self, network);
+        }
         let mut verdicts = Vec::new();
         for topic in &self.topics {
             let (evidence, mut offsets) = (Evidence::new(topic, self), reader::Offsets::default());

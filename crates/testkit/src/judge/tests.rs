@@ -31,7 +31,7 @@ fn log(keys: &str, reads: &[u64]) -> Day {
         topics: vec![Topic { writers, readers, ..Topic::default() }],
         delay: s(1),
         settling: s(2),
-        is_virtual: false,
+        ..Day::default()
     }
 }
 

@@ -22,7 +22,7 @@ impl Incident {
     }
 
     /// Whether it, or the `after` that follows it, overlaps a time.
-    fn meets(&self, time: &Range<Duration>, after: Duration) -> bool {
+    pub(super) fn meets(&self, time: &Range<Duration>, after: Duration) -> bool {
         self.time.start <= time.end && time.start <= self.time.end.saturating_add(after)
     }
 
@@ -31,9 +31,9 @@ impl Incident {
     }
 
     /// How long it may keep a client waiting. `session`: the session timeout of the client's group.
-    fn pause(&self, session: Duration) -> Duration {
+    pub(super) fn pause(&self, session: Duration) -> Duration {
         let part = |effect| match effect {
-            Effect::Lasts => self.length(),
+            Effect::Lasts | Effect::UntilStable => self.length(),
             Effect::Pause(seconds) => Duration::from_secs(seconds),
             Effect::SynchronousPause(seconds) if self.mode == Mode::Synchronous => {
                 Duration::from_secs(seconds)
@@ -162,8 +162,9 @@ impl Evidence<'_> {
     ) -> impl Iterator<Item = (&Incident, Duration)> {
         let all = self.topic.incidents.iter().map(move |incident| (incident, incident.pause(session)));
         all.filter(move |(incident, pause)| {
-            let after =
-                if incident.promise().allows(Effect::Lasts) { *pause - incident.length() } else { *pause };
+            let lasts =
+                [Effect::Lasts, Effect::UntilStable].iter().any(|effect| incident.promise().allows(*effect));
+            let after = if lasts { *pause - incident.length() } else { *pause };
             incident.meets(time, after + self.day.settling)
         })
     }

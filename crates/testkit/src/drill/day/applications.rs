@@ -251,6 +251,7 @@ impl<'a> Applications<'a> {
                     commits: None,
                     reads: records::reads(&events, clock),
                     errors,
+                    ..judge::Reader::default()
                 });
             } else {
                 topics[client.topic].writers.push(judge::Writer {
@@ -265,10 +266,11 @@ impl<'a> Applications<'a> {
                     writes: records::writes(&client.spec, self.topics[client.topic].1, &events, clock),
                     alive_at: client.closed.unwrap_or_default(),
                     errors,
+                    ..judge::Writer::default()
                 });
             }
         }
-        Day { topics, delay: DELAY, settling: SETTLING + self.options.rebalance_delay, is_virtual: false }
+        Day { topics, delay: DELAY, settling: SETTLING + self.options.rebalance_delay, ..Day::default() }
     }
 
     fn events(&self, client: &Client) -> Vec<Event> {

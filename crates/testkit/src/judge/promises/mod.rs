@@ -15,6 +15,12 @@ pub const NOTICED_WITHIN: Duration = Duration::from_secs(4);
 /// Pointsman compares the settings of a topic so often.
 pub const SETTINGS_WITHIN: Duration = Duration::from_secs(10);
 
+/// Links between sites have to be stable for so long until a majority of instances serves, and until a standby is in sync again.
+pub const SERVED_WITHIN: Duration = Duration::from_secs(20);
+
+/// After a change of links, an instance that reaches both clusters takes over the copy within this time.
+pub const COPY_RESUMES_WITHIN: Duration = Duration::from_secs(15);
+
 /// How a chain keeps the records of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -61,6 +67,10 @@ pub enum Event {
     Etcd,
     /// Connections break, or a minority of brokers fails.
     Connections,
+    /// Links between sites fail or heal, and a majority of instances reaches etcd and an eligible cluster.
+    Cut,
+    /// There is no such majority, or the clients of a site reach none of its instances.
+    CutOff,
     /// A process stands still, or a broker refuses writes, for too short a time for a failover.
     Stall,
     /// Partitions in use are unavailable on a cluster with quorum, and the chain leaves it. For one without a leader that is a failover too.
@@ -156,6 +166,10 @@ pub enum Effect {
     ProducerError,
     /// Clients pause for as long as the event lasts.
     Lasts,
+    /// Clients pause until the links have been stable for [`SERVED_WITHIN`].
+    UntilStable,
+    /// The copy pauses until the links have been stable for [`COPY_RESUMES_WITHIN`].
+    CopyPauses,
     /// Clients pause for so many seconds.
     Pause(u64),
     /// The same, only with synchronous replication.

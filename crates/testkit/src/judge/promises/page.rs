@@ -1,11 +1,16 @@
 //! The tables of the page Guarantees. Each replaces the first table below its heading.
 
-use super::{COPIED_WITHIN, Effect, Event, Mode, Promise, table::ROWS};
+use super::{COPIED_WITHIN, COPY_RESUMES_WITHIN, Effect, Event, Mode, Promise, SERVED_WITHIN, table::ROWS};
 use std::{env, fs};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/guarantees.md");
-const HEADINGS: [&str; 4] =
-    ["## Planned switch", "## Failover", "## Other events", "## Changes on the clusters"];
+const HEADINGS: [&str; 5] = [
+    "## Planned switch",
+    "## Failover",
+    "## Other events",
+    "## Changes on the clusters",
+    "## Cuts between sites",
+];
 
 #[test]
 fn the_page_guarantees_has_the_table_of_promises() {
@@ -51,6 +56,7 @@ impl Promise {
             | Event::DeepElection
             | Event::DirectWrite
             | Event::Quota => HEADINGS[3],
+            Event::Cut | Event::CutOff => HEADINGS[4],
             _ => HEADINGS[2],
         }
     }
@@ -102,6 +108,8 @@ impl Event {
             Self::LoneInstance => "an instance without peers stops",
             Self::Etcd => "etcd fails",
             Self::Connections => "connections break",
+            Self::Cut => "links fail or heal",
+            Self::CutOff => "clients reach no instance of such a majority",
             Self::Stall => "a process stalls briefly",
             Self::PartialOutage => {
                 "a cluster [fails in part](failover.md#partial-outages), with `unavailable_after: 20s`"
@@ -155,6 +163,10 @@ impl Effect {
             Self::Fenced => "fenced",
             Self::ConsumerError => "consumer",
             Self::ProducerError => "producer",
+            Self::UntilStable => return format!("{} s after the last change", SERVED_WITHIN.as_secs()),
+            Self::CopyPauses => {
+                return format!("none, but the copy can pause for {} s", COPY_RESUMES_WITHIN.as_secs());
+            }
             Self::Lasts => "its length",
             Self::Pause(seconds) => return format!("{seconds} s"),
             Self::Session => "`session.timeout.ms` for groups",

@@ -38,6 +38,13 @@ const FAILOVER: Promise = Promise {
 /// A synchronous standby that cannot follow leaves after its `timeout`.
 const OUT_OF_SYNC: Effect = SynchronousPause(5);
 
+const CUT: Promise = Promise {
+    event: Event::Cut,
+    errors: &[Abort, ConsumerError, ProducerError],
+    paused: &[UntilStable, Session],
+    ..RECONNECT
+};
+
 const ELECTION: Promise = Promise {
     event: Event::UncleanElection,
     lost: &[Released("truncated records without a copy"), EndBack, CopiedAgain],
@@ -165,6 +172,9 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::LoneInstance, errors: &[Abort, ConsumerError, ProducerError], ..RECONNECT },
     Promise { event: Event::Etcd, ..RECONNECT },
     Promise { event: Event::Connections, ..RECONNECT },
+    Promise { modes: &[Synchronous], ..CUT },
+    Promise { lost: &[CopyPauses], ..CUT },
+    Promise { event: Event::CutOff, paused: &[Lasts, Session], ..CUT },
     Promise { event: Event::Stall, paused: &[Lasts], ..NOTHING },
     Promise {
         event: Event::PartialOutage,

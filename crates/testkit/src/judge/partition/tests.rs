@@ -1,0 +1,159 @@
+//! Days on three sites. A writer in each sends a record every second, and the first cut comes at 10 s.
+
+use super::*;
+use crate::judge::{Class, Outcome};
+use crate::sites::{
+    Cut,
+    Node::{Cluster, Instance},
+    Nodes,
+    Site::{A, B, C},
+};
+
+const LENGTH: u64 = 120;
+const CUT_AT: u64 = 10;
+const HEALED_AT: u64 = 60;
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn day(mode: Mode, cut: Cut) -> Day {
+    let mut links = Links::default();
+    links.cut(cut);
+    let changes = vec![(seconds(CUT_AT), links), (seconds(HEALED_AT), Links::default())];
+    let write = |site, second| Write {
+        id: format!("{site:?}#{second}"),
+        sent: seconds(second),
+        outcome: Outcome::Acknowledged(seconds(second)),
+        ..Write::default()
+    };
+    let writer = |site| Writer {
+        name: format!("{site:?}"),
+        site: Some(site),
+        is_idempotent: true,
+        writes: (0..LENGTH).map(|second| write(site, second)).collect(),
+        ..Writer::default()
+    };
+    Day {
+        topics: vec![Topic { writers: Site::ALL.map(writer).to_vec(), ..Topic::default() }],
+        delay: Duration::from_millis(500),
+        settling: seconds(3),
+        network: Some(Network { changes, ..Network::new(mode, false, Duration::ZERO) }),
+        ..Day::default()
+    }
+}
+
+fn isolated(site: Site) -> Cut {
+    Cut::between(Nodes::site(site), Nodes::site(site).others())
+}
+
+fn one_loses_standby() -> Cut {
+    Cut::between(Nodes::of(&[Instance(C)]), Nodes::of(&[Cluster(B)]))
+}
+
+fn network(day: &mut Day) -> &mut Network {
+    day.network.as_mut().unwrap()
+}
+
+/// The writer of a site gets no acknowledgement from the cut until this second.
+fn silence(day: &mut Day, site: Site, until: u64) {
+    for write in &mut day.topics[0].writers[usize::from(site.number())].writes {
+        if (seconds(CUT_AT)..seconds(until)).contains(&write.sent) {
+            write.outcome = Outcome::Acknowledged(seconds(until));
+        }
+    }
+}
+
+/// At a second, the standby has the records from before another.
+fn look(day: &mut Day, at: u64, copied_until: u64) {
+    let topic = &mut day.topics[0];
+    let writes = topic.writers.iter().flat_map(|writer| &writer.writes);
+    let ids =
+        writes.filter(|write| write.sent < seconds(copied_until)).map(|write| write.id.clone()).collect();
+    topic.copies.push(Copied { at: seconds(at), ids });
+}
+
+/// The clients that have this fault.
+fn with(day: &Day, kind: Kind) -> Vec<String> {
+    assert_eq!(kind.class(), Class::Fault);
+    let verdicts = day.judge().into_iter().filter(|verdict| verdict.findings.contains_key(&kind));
+    verdicts.map(|verdict| verdict.client).collect()
+}
+
+#[test]
+fn a_majority_with_a_standby_in_sync_serves_after_20_s_and_an_isolated_site_may_wait() {
+    let mut day = day(Mode::Synchronous, isolated(A));
+    silence(&mut day, A, HEALED_AT + 20);
+    silence(&mut day, B, CUT_AT + 20);
+    silence(&mut day, C, CUT_AT + 25);
+
+    assert_eq!(with(&day, Kind::Unserved), ["C"]);
+}
+
+#[test]
+fn a_standby_that_nobody_reached_need_not_take_over_unless_it_is_asynchronous() {
+    for (mode, unserved) in [(Mode::Synchronous, 0), (Mode::Asynchronous, 1)] {
+        let mut day = day(mode, isolated(B));
+        let mut links = Links::default();
+        links.cut(isolated(A));
+        network(&mut day).changes.insert(1, (seconds(CUT_AT + 10), links));
+        silence(&mut day, C, HEALED_AT);
+
+        assert_eq!(with(&day, Kind::Unserved).len(), unserved, "{mode:?}");
+    }
+}
+
+#[test]
+fn refuse_owes_writes_only_20_s_after_the_standby_is_reachable_again() {
+    let mut day = day(Mode::Synchronous, isolated(B));
+    network(&mut day).refuses_without_standby = true;
+    silence(&mut day, A, HEALED_AT + 20);
+    silence(&mut day, C, HEALED_AT + 25);
+
+    assert_eq!(with(&day, Kind::Unserved), ["C"]);
+}
+
+#[test]
+fn the_copy_goes_on_within_15_s_only_where_an_instance_reaches_both_clusters() {
+    for (cut, at, stalled) in
+        [(one_loses_standby(), 25, 0), (one_loses_standby(), 26, 3), (isolated(B), 50, 0)]
+    {
+        let mut day = day(Mode::Asynchronous, cut);
+        look(&mut day, at, CUT_AT);
+
+        assert_eq!(with(&day, Kind::CopyStalled).len(), stalled, "{cut:?} at {at}");
+    }
+}
+
+#[test]
+fn a_standby_in_sync_stays_so_while_an_instance_reaches_both_clusters() {
+    for (cut, unprotected) in [(one_loses_standby(), 3), (isolated(B), 0)] {
+        let mut day = day(Mode::Synchronous, cut);
+        look(&mut day, CUT_AT + 5, CUT_AT + 2);
+
+        assert_eq!(with(&day, Kind::Unprotected).len(), unprotected, "{cut:?}");
+    }
+}
+
+#[test]
+fn a_failover_needs_a_reason_in_the_links() {
+    for (cut, needless) in [(isolated(A), 0), (isolated(C), 1)] {
+        let mut day = day(Mode::Asynchronous, cut);
+        network(&mut day).moves.push(Move { time: seconds(19)..seconds(20), cause: Cause::Failover });
+
+        assert_eq!(with(&day, Kind::NeedlessFailover).len(), needless, "{cut:?}");
+    }
+}
+
+#[test]
+fn a_destroyed_cluster_takes_no_more_than_was_announced() {
+    // Each writer has 16 records from the cut until 4.5 s before the announcement.
+    for (uncopied, unannounced) in [(Some(48), 0), (Some(47), 3), (None, 0)] {
+        let mut day = day(Mode::Asynchronous, isolated(B));
+        look(&mut day, 30, CUT_AT);
+        day.topics[0].announcements.push(Announcement { at: seconds(30), uncopied });
+        network(&mut day).destructions.push(seconds(30));
+
+        assert_eq!(with(&day, Kind::Unannounced).len(), unannounced, "{uncopied:?}");
+    }
+}
