@@ -6,6 +6,7 @@ use pointsman_sandbox::client::{
     Admin, ClientConfig,
     batch::{self, Record, Stamp, StoredRecord},
     connection::Connection,
+    transaction::error_code,
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use tokio::runtime::Handle;
@@ -22,9 +23,23 @@ impl Broker {
     pub(super) fn write(&self, topic: &str, values: &[String]) -> Result<i64, String> {
         let records =
             Vec::from_iter(values.iter().map(|value| Record::now(None, Some(value.clone().into()))));
-        let partition = Struct::new().with("Records", batch::encode(&records, Stamp::NONE));
+        self.produce(topic, batch::encode(&records, Stamp::NONE).into(), None)
+    }
+
+    /// Returns the offset of the batch.
+    pub(super) fn produce(
+        &self,
+        topic: &str,
+        batch: Value,
+        transaction: Option<&str>,
+    ) -> Result<i64, String> {
+        let partition = Struct::new().with("Records", batch);
         let topic = Struct::new().with("Name", topic).with("PartitionData", vec![partition]);
-        let request = Struct::new().with("Acks", -1).with("TimeoutMs", 60_000).with("TopicData", vec![topic]);
+        let request = Struct::new()
+            .with("TransactionalId", transaction)
+            .with("Acks", -1)
+            .with("TimeoutMs", 60_000)
+            .with("TopicData", vec![topic]);
         Ok(self
             .partition(ApiKey::PRODUCE, 8, &request, ["Responses", "PartitionResponses"])?
             .int("BaseOffset"))
@@ -37,9 +52,18 @@ impl Broker {
         })
     }
 
-    /// The bytes of a short log.
-    pub(super) fn batches(&self, topic: &str) -> Result<Vec<u8>, String> {
-        let partition = Struct::new().with("PartitionMaxBytes", 1 << 20);
+    /// The values of its records, as text.
+    pub(super) fn values(&self, topic: &str) -> Result<Vec<String>, String> {
+        let values = self.records(topic, 0)?.into_iter().filter_map(|stored| stored.record.value);
+        Ok(values.map(|value| String::from_utf8_lossy(&value).into()).collect())
+    }
+
+    /// The bytes of a short log, from its start on.
+    pub(super) fn batches(&self, topic: &str, index: i32, start: i64) -> Result<Vec<u8>, String> {
+        let partition = Struct::new()
+            .with("Partition", index)
+            .with("FetchOffset", start)
+            .with("PartitionMaxBytes", 1 << 20);
         let topic = Struct::new().with("Topic", topic).with("Partitions", vec![partition]);
         let request = Struct::new().with("ReplicaId", -1).with("Topics", vec![topic]);
         let answer = self.partition(ApiKey::FETCH, 11, &request, ["Responses", "Partitions"])?;
@@ -55,6 +79,14 @@ impl Broker {
     pub(super) fn committed(&self, group: &str, topic: &str) -> Result<Struct, String> {
         let topic = Struct::new().with("Name", topic).with("PartitionIndexes", vec![Value::from(0)]);
         self.of_group(ApiKey::OFFSET_FETCH, group, topic)
+    }
+
+    /// The first answer without an error.
+    pub(super) fn ask(&self, api: ApiKey, version: i16, request: &Struct) -> Result<Struct, String> {
+        wait_for(LIMIT, || match self.call(api, version, request)? {
+            answer if error_code(&answer).is_none() => Ok(answer),
+            answer => Err(format!("{answer:?}")),
+        })
     }
 
     fn of_group(&self, api: ApiKey, group: &str, topic: Struct) -> Result<Struct, String> {

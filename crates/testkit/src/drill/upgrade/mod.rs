@@ -5,10 +5,12 @@
 //! With replication the active cluster is lost before that, so they read the copy that both binaries have made.
 
 mod broker;
+mod content;
 mod judge;
 mod load;
 mod record;
 mod stage;
+mod transaction;
 
 use crate::{build, process};
 use load::Load;
@@ -32,7 +34,8 @@ cargo xtask drill upgrade --from FILE [options]
                         with one log: chain, mesh, fleet
                         with replication: copy, synchronous, copy-peers, synchronous-peers
   --binary FILE         the pointsman to upgrade to, default: cargo build
-  --record DIR          no upgrade: write the cases of stored data that DIR lacks, for the tests of this release";
+  --record DIR          no upgrade: write the cases of stored data that DIR lacks, for the tests of this release
+  --cases a,b           with --record: only these cases";
 
 const LIMIT: Duration = Duration::from_secs(120);
 const PARTITIONS: usize = 2;
@@ -108,6 +111,8 @@ pub struct Options {
     /// Empty: all that the old binary has.
     setups: Vec<&'static Setup>,
     record: Option<PathBuf>,
+    /// Empty: all.
+    cases: Vec<String>,
 }
 
 impl Setup {
@@ -128,6 +133,7 @@ impl Options {
     /// Reads the arguments after `drill upgrade`.
     pub fn parse(args: &[String]) -> Result<Self, String> {
         let (mut from, mut binary, mut record, mut setups) = (None, None, None, Vec::new());
+        let mut cases = Vec::new();
         let named =
             |name| SETUPS.iter().find(|of| of.name == name).ok_or(format!("unknown set-up {name}\n{USAGE}"));
         for pair in args.chunks(2) {
@@ -135,11 +141,12 @@ impl Options {
                 ("--from", Some(value)) => from = Some(build::given(value)),
                 ("--binary", Some(value)) => binary = Some(build::given(value)),
                 ("--record", Some(value)) => record = Some(build::given(value)),
+                ("--cases", Some(value)) => cases = value.split(',').map(Into::into).collect(),
                 ("--setup", Some(value)) => setups = value.split(',').map(named).collect::<Result<_, _>>()?,
                 (name, _) => return Err(format!("{name} is unknown or has no value\n{USAGE}")),
             }
         }
-        Ok(Self { from: from.ok_or(format!("--from is required\n{USAGE}"))?, binary, setups, record })
+        Ok(Self { from: from.ok_or(format!("--from is required\n{USAGE}"))?, binary, setups, record, cases })
     }
 
     fn setups(&self) -> Result<Vec<&'static Setup>, String> {
@@ -162,7 +169,7 @@ impl Options {
 /// Runs the drill and prints a line for each topic. An error names the set-ups that have failed.
 pub fn run(options: &Options) -> Result<(), String> {
     if let Some(directory) = &options.record {
-        return record::run(&options.from, directory);
+        return record::run(&options.from, directory, &options.cases);
     }
     let setups = options.setups()?;
     let new = options.binary.clone().map_or_else(build::debug, Ok)?;

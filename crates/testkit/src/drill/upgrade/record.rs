@@ -2,29 +2,46 @@
 
 use super::{
     LIMIT, Setup, TOPICS,
-    broker::Broker,
+    content::{self, AMENDED, GROUP, JOURNAL, TABLE},
     stage::{
         Fleet, Stage,
         Step::{Lose, Migrate, Return, Switch, Verify},
+        ask,
     },
+    transaction::Producer,
 };
-use crate::{cache, process::wait_for};
+use crate::{
+    cache,
+    process::{Process, wait_for},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use pointsman_sandbox::{Action, Injected};
+use pointsman_wire::ApiKey;
 use serde_json::{Value, json};
-use std::{fs, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::Path,
+    process::{Command, Stdio},
+    time::Duration,
+};
 
-const GROUP: &str = "billing";
 /// The fewest with which a state is amended.
 const WIDE_PARTITIONS: usize = 1_001;
-/// Only an amendment that takes logs from its base has this word.
-const AMENDED: &str = "expected_logs";
 const WIDE: &str = "replication: asynchronous, chain: [a1, a2], copy: { exclude: [wide] }";
+/// On a busy machine its standby stays in sync.
+const PATIENT: &str = "replication: synchronous, chain: [a1, a2], copy: { synchronous: { timeout: 15s } }";
+/// The first line of a state with an unprotected or a waiting topic has this.
+const FORMAT_10: &str = "\"format\":10,";
+/// A batch of a clean copy then has only a few of the table's records.
+const TABLE_SETTINGS: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("max.message.bytes", "320")];
+const TABLE_VALUE_BYTES: usize = 64;
 
 /// What follows the steps of a case. It saves the state, and what clients get.
 type Ending = fn(&mut Recorder<'_>) -> Result<(), String>;
 
 #[rustfmt::skip]
-const CASES: [(Setup, Ending); 7] = [
+const CASES: [(Setup, Ending); 12] = [
     (Setup { name: "migration-unrouted", fleet: Fleet::None, keys: "chain: [a1]", steps: &[Migrate("b1")] }, stop),
     (Setup { name: "migration-flat-log", fleet: Fleet::None,
         keys: "positions: one_log, chain: [a1, a2], routes: [{ topics: 'b-*', chain: [b1] }]", steps: &[Switch("a2"), Migrate("b1")] }, stop),
@@ -33,6 +50,11 @@ const CASES: [(Setup, Ending); 7] = [
     (Setup { name: "fleet-amended-cluster-lost", fleet: Fleet::Fence, keys: WIDE, steps: &[Verify] }, amend),
     (Setup { name: "fleet-peers-stopped", fleet: Fleet::Peers, keys: super::COPY, steps: &[Verify, Switch("a2"), Migrate("b1")] }, stop_without_etcd),
     (Setup { name: "fleet-missed-switch", fleet: Fleet::Serve, keys: "chain: [a1, a2]", steps: &[] }, switch_unseen),
+    (Setup { name: "topic-unprotected", fleet: Fleet::None, keys: PATIENT, steps: &[Verify] }, stop_unprotected),
+    (Setup { name: "topic-waiting-cluster-lost", fleet: Fleet::None, keys: PATIENT, steps: &[Verify] }, stop_waiting),
+    (Setup { name: "synchronous-transactions-open", fleet: Fleet::None, keys: PATIENT, steps: &[Verify, Switch("a2"), Verify] }, kill_amid_transactions),
+    (Setup { name: "asynchronous-transactions-open", fleet: Fleet::None, keys: super::COPY, steps: &[Verify, Switch("a2"), Verify] }, kill_amid_transactions),
+    (Setup { name: "clean-copy-unfinished", fleet: Fleet::None, keys: super::COPY, steps: &[Verify] }, kill_amid_clean_copy),
 ];
 
 struct Recorder<'a> {
@@ -43,9 +65,15 @@ struct Recorder<'a> {
     rounds: usize,
 }
 
-/// Makes each case that this directory lacks.
-pub(super) fn run(binary: &Path, directory: &Path) -> Result<(), String> {
-    for (setup, ending) in CASES.iter().filter(|(setup, _)| !directory.join(setup.name).exists()) {
+/// Makes each of the `wanted` cases that this directory lacks. An empty list stands for all.
+pub(super) fn run(binary: &Path, directory: &Path, wanted: &[String]) -> Result<(), String> {
+    let names = CASES.each_ref().map(|(setup, _)| setup.name);
+    if let Some(unknown) = wanted.iter().find(|name| !names.contains(&name.as_str())) {
+        return Err(format!("unknown case {unknown}: expected one of {}", names.join(", ")));
+    }
+    let is_wanted = |name: &str| wanted.is_empty() || wanted.iter().any(|one| one == name);
+    let is_due = |name: &str| is_wanted(name) && !directory.join(name).exists();
+    for (setup, ending) in CASES.iter().filter(|(setup, _)| is_due(setup.name)) {
         let case = directory.join(setup.name);
         fs::create_dir_all(&case).map_err(|e| format!("{}: {e}", case.display()))?;
         if let Err(why) = record(setup, *ending, binary, &case) {
@@ -113,6 +141,86 @@ fn switch_unseen(recorder: &mut Recorder<'_>) -> Result<(), String> {
         .try_for_each(|cluster| recorder.until_stored(cluster, "__pointsman-main-switches", "],["))
 }
 
+fn stop_unprotected(recorder: &mut Recorder<'_>) -> Result<(), String> {
+    recorder.unprotect()?;
+    recorder.stage.stop()?;
+    recorder.save_state(FORMAT_10)
+}
+
+fn stop_waiting(recorder: &mut Recorder<'_>) -> Result<(), String> {
+    recorder.unprotect()?;
+    recorder.stage.take(Lose("a1"), recorder.binary)?;
+    recorder.until_listed("waiting_topics")?;
+    recorder.save_transcript()?;
+    recorder.stage.stop()?;
+    recorder.save_state(FORMAT_10)?;
+    recorder.stage.take(Return("a1"), recorder.binary)
+}
+
+/// Two transactions are open, and a plain record follows them. The first one has both topics and an offset of the group.
+fn kill_amid_transactions(recorder: &mut Recorder<'_>) -> Result<(), String> {
+    recorder.save_clients()?;
+    recorder.stage.await_commits()?;
+    let (client, [orders, bills]) = (recorder.stage.client(), TOPICS);
+    let mut first = Producer::new(recorder.stage.client(), "first")?;
+    let mut second = Producer::new(recorder.stage.client(), "second")?;
+    let send = |producer: &mut Producer, topic: &'static str| {
+        let offset = producer.send(topic, "k", producer.name)?;
+        recorder.until_sealed(topic).map(|()| json!([topic, offset, "k", producer.name]))
+    };
+    // A seal is recognised by its end, so the log that stays shorter comes first.
+    let of_first = [send(&mut first, bills)?, send(&mut first, orders)?];
+    let of_second = [send(&mut second, orders)?];
+    let (position, metadata) =
+        (client.committed(GROUP, orders)?.int("CommittedOffset") + 1, "in-transaction");
+    first.send_offset((GROUP, orders), position, metadata)?;
+    let behind = client.write(orders, &["behind".into()])?;
+    recorder.until_sealed(orders)?;
+    recorder.stage.instances[0].process.kill();
+    recorder.save_state("")?;
+    let commit = json!({ "offset": position, "metadata": metadata });
+    let open = json!({
+        "transactions": [
+            { "name": first.name, "producer": first.identity, "records": of_first, "commit_of_billing": commit },
+            { "name": second.name, "producer": second.identity, "records": of_second },
+        ],
+        "behind": [orders, behind, null, "behind"],
+    });
+    recorder.save("transactions.json", &format!("{open}\n"))
+}
+
+/// Both clusters have the first batch of a table's clean copy, which has only old values.
+fn kill_amid_clean_copy(recorder: &mut Recorder<'_>) -> Result<(), String> {
+    let (records, unread) = recorder.load_table()?;
+    recorder.stage.take(Switch("a2"), recorder.binary)?;
+    recorder.write()?;
+    let instance = &recorder.stage.instances[0];
+    let config = read(&instance.config)?.replace("failback: manual", "automatic: false, failback: manual");
+    cache::write(&instance.config, &config)?;
+    ask(instance, &["reload"])?;
+    let mut command = Command::new(recorder.binary);
+    command.args(["leave", "--clean", "--topic", TABLE, "--admin", &instance.admin.to_string()]);
+    recorder.stage.take(Verify, recorder.binary)?;
+    recorder.save_clients()?;
+
+    let (active, before) =
+        (&recorder.stage.clusters["a2"], ["a1", "a2"].map(|name| recorder.end(name, TABLE)));
+    let action = Action::Delay(Duration::from_secs(5));
+    active.inject(Injected { api: ApiKey::PRODUCE.0, broker: None, times: usize::MAX, action });
+    let _step = Process::spawn("leave", command.stdin(Stdio::null()).stdout(Stdio::null()))?;
+    wait_for(LIMIT, || {
+        (recorder.end("a1", TABLE) > before[0]).then_some(()).ok_or_else(|| "a1 has no clean copy".to_owned())
+    })?;
+    recorder.stage.instances[0].process.kill();
+    if usize::try_from(recorder.end("a2", TABLE) - before[1]).is_ok_and(|copied| copied >= records.len()) {
+        return Err("the clean copy was not interrupted in time".into());
+    }
+    recorder.save_state("")?;
+    let settings = BTreeMap::from(TABLE_SETTINGS);
+    let table = json!({ "topic": TABLE, "settings": settings, "records": records, "unread": unread });
+    recorder.save("clean-copy.json", &format!("{table}\n"))
+}
+
 impl Recorder<'_> {
     /// Three records for each topic. The group stops before the last one.
     fn write(&mut self) -> Result<(), String> {
@@ -123,10 +231,56 @@ impl Recorder<'_> {
         client.commit(GROUP, TOPICS[0], client.write(TOPICS[0], &values)? + 2)
     }
 
+    /// The standby refuses the second topic, and lacks an acknowledged record of it.
+    fn unprotect(&self) -> Result<(), String> {
+        let (topic, value) = (TOPICS[1], "late");
+        self.save_clients()?;
+        self.stage.clusters["a2"].refuse_produces(Some(topic));
+        let offset = self.stage.client().write(topic, &[value.into()])?;
+        self.until_listed("unprotected_topics")?;
+        self.save("unprotected.json", &format!("{}\n", json!([topic, offset, null, value])))
+    }
+
+    /// Waits until this list of the status has just the second topic.
+    fn until_listed(&self, list: &str) -> Result<(), String> {
+        let is_listed = |status: &Value| {
+            status["virtual_clusters"][0]["one_log"]["synchronous"][list] == json!([TOPICS[1]])
+        };
+        self.stage.instances[0].until(is_listed).map(drop)
+    }
+
+    /// Two transactions write the same keys, so the copy has fillers. Returns all records, and those that the group has not read.
+    fn load_table(&self) -> Result<(Vec<Value>, Vec<Value>), String> {
+        self.stage.clusters["a1"].create_topic(TABLE, 1, 1, &TABLE_SETTINGS)?;
+        let mut producer = Producer::new(self.stage.client(), "loader")?;
+        let (mut records, mut last) = (Vec::new(), 0);
+        for age in ["old", "new"] {
+            for key in ["k0", "k1", "k2"] {
+                let value = format!("{:.<TABLE_VALUE_BYTES$}", format!("{key} {age}"));
+                last = producer.send(TABLE, key, &value)?;
+                records.push(json!([key, value]));
+            }
+            producer.commit()?;
+        }
+        self.stage.client().commit(GROUP, TABLE, last)?;
+        self.until_stored("a2", TABLE, "k2 new")?;
+        let unread = Vec::from_iter(records.last().cloned());
+        Ok((records, unread))
+    }
+
+    fn end(&self, cluster: &str, topic: &str) -> i64 {
+        self.stage.clusters[cluster].offsets(topic, 0).map_or(0, |offsets| offsets.end)
+    }
+
+    /// Waits until the journal on `a1` has all that `a2` has of a topic.
+    fn until_sealed(&self, topic: &str) -> Result<(), String> {
+        self.until_stored("a1", JOURNAL, &format!("\"end\":{}}},\"epoch\"", self.end("a2", topic)))
+    }
+
     fn until_stored(&self, cluster: &str, topic: &str, words: &str) -> Result<(), String> {
         wait_for(LIMIT, || {
             let is_stored =
-                values(&self.stage.direct(cluster), topic)?.iter().any(|value| value.contains(words));
+                self.stage.direct(cluster).values(topic)?.iter().any(|value| value.contains(words));
             is_stored.then_some(()).ok_or_else(|| format!("no {words} in {topic} on {cluster}"))
         })
     }
@@ -158,7 +312,7 @@ impl Recorder<'_> {
     }
 
     fn save_clients(&self) -> Result<(), String> {
-        let (client, mut records, mut transcript) = (self.stage.client(), Vec::new(), String::new());
+        let (client, mut records) = (self.stage.client(), Vec::new());
         for topic in TOPICS {
             // The high watermark in a Fetch of an older span can lack the newest records.
             let all = wait_for(LIMIT, || match client.records(topic, 0)? {
@@ -168,22 +322,30 @@ impl Recorder<'_> {
             for stored in all {
                 records.push(json!([topic, stored.offset, null, stored.record.value.as_deref().map(text)]));
             }
+        }
+        let commit = content::commit(&client, GROUP, TOPICS[0])?;
+        self.save(
+            "clients.json",
+            &format!("{}\n", json!({ "commit_of_billing": commit, "records": records })),
+        )?;
+        self.save_transcript()
+    }
+
+    fn save_transcript(&self) -> Result<(), String> {
+        let mut transcript = String::new();
+        for topic in TOPICS {
             // The command refuses a topic that has no spans.
-            if let Ok(output) = super::stage::ask(&self.stage.instances[0], &["offsets", topic]) {
+            if let Ok(output) = ask(&self.stage.instances[0], &["offsets", topic]) {
                 transcript += &format!("$ pointsman offsets {topic}\n{output}");
             }
         }
-        self.save("expected.txt", &transcript)?;
-        self.save(
-            "clients.json",
-            &format!("{}\n", json!({ "commit_of_billing": commit(&client)?, "records": records })),
-        )
+        self.save("expected.txt", &transcript)
     }
 
     fn save_clusters(&self) -> Result<(), String> {
         let mut clusters = json!({});
-        for name in self.stage.clusters.keys() {
-            clusters[*name] = content(&self.stage.direct(name), self.stage.etcd.is_empty())?;
+        for (name, cluster) in &self.stage.clusters {
+            clusters[*name] = content::of(cluster, self.stage.etcd.is_empty())?;
         }
         self.save("clusters.json", &format!("{clusters:#}\n"))
     }
@@ -191,57 +353,6 @@ impl Recorder<'_> {
     fn save(&self, name: &str, text: &str) -> Result<(), String> {
         cache::write(&self.case.join(name), text)
     }
-}
-
-/// What a cluster holds. Copies of the state are large, and those of a fleet add no format.
-fn content(broker: &Broker, keeps_copies: bool) -> Result<Value, String> {
-    let (metadata, mut topics, mut own) = (broker.metadata()?, json!({}), Vec::new());
-    for topic in metadata.structs("Topics") {
-        let name = topic.str("Name");
-        if name.starts_with("__pointsman-") {
-            let values = values(broker, name)?;
-            let kept = needed(name, &values)
-                .into_iter()
-                .filter(|value| keeps_copies || !value.contains("\"checksum\""));
-            own.extend(kept.map(|value| json!({ "topic": name, "value": value })));
-        } else if !name.starts_with("__") {
-            topics[name] = json!({
-                "id": STANDARD.encode(topic.uuid("TopicId")),
-                "partitions": topic.structs("Partitions").count(),
-                "batches": [STANDARD.encode(broker.batches(name)?)],
-            });
-        }
-    }
-    Ok(
-        json!({ "cluster_id": metadata.str("ClusterId"), "commit_of_billing": commit(broker)?, "topics": topics, "last_records": own }),
-    )
-}
-
-/// The records of one of Pointsman's topics that a case keeps: all beacons, an amendment with its base, or else the last one.
-fn needed<'a>(topic: &str, values: &'a [String]) -> Vec<&'a String> {
-    if topic.ends_with("-instances") {
-        return values.iter().collect();
-    }
-    let amendment = values.iter().position(|value| value.contains(AMENDED));
-    let before = &values[..amendment.unwrap_or(values.len())];
-    let whole = before.iter().rfind(|value| !value.contains("\"amendment\":"));
-    whole.into_iter().chain(amendment.map(|at| &values[at])).collect()
-}
-
-fn commit(broker: &Broker) -> Result<Value, String> {
-    let found = broker.committed(GROUP, TOPICS[0])?;
-    Ok(match found.int("CommittedOffset") {
-        ..0 => Value::Null,
-        offset => json!({ "offset": offset, "metadata": found.str("Metadata") }),
-    })
-}
-
-fn values(broker: &Broker, topic: &str) -> Result<Vec<String>, String> {
-    Ok(broker
-        .records(topic, 0)?
-        .iter()
-        .filter_map(|stored| stored.record.value.as_deref().map(text))
-        .collect())
 }
 
 fn text(bytes: &[u8]) -> String {
