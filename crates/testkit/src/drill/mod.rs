@@ -14,6 +14,7 @@ pub(crate) mod filler;
 pub mod list;
 pub mod mesh;
 pub mod mirrormaker;
+mod network;
 pub mod one_log;
 mod options;
 pub mod outages;

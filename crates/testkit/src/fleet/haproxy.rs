@@ -5,6 +5,7 @@ use crate::{
     cache,
     process::{Process, wait_for},
     proxies,
+    sites::Site,
 };
 use std::{
     fs::File,
@@ -31,16 +32,39 @@ defaults
   timeout server 1h
   default-server inter 1s downinter 200ms rise 1 fall 3
 ";
+/// Over a silent link no instance can close a connection, and clients would wait for their own time-outs.
+const BETWEEN_SITES: &str = "  option allbackups
+  timeout check 3s
+  default-server on-marked-down shutdown-sessions
+";
 
 /// Forwards these ports of 127.0.0.1 to the same ports of so many instances, until the process is dropped. Its files are in `dir`.
 pub fn haproxy(dir: &Path, ports: &[u16], instances: u8, admin: u16) -> Result<Process, String> {
-    let (config, log, mut text) = (dir.join("haproxy.cfg"), dir.join("haproxy.log"), DEFAULTS.to_owned());
+    let servers = Vec::from_iter((0..instances).map(|number| (host(number), "")));
+    start(&dir.join("haproxy"), DEFAULTS.to_owned(), ports, &servers, admin)
+}
+
+/// The same for the clients of a site. It uses the instances of other sites only while its own is not ready.
+pub fn haproxy_in(site: Site, dir: &Path, ports: &[u16], admin: u16) -> Result<Process, String> {
+    let servers = Site::ALL.map(|other| (host(other.number()), if other == site { "" } else { " backup" }));
+    start(&dir.join(format!("haproxy-{site:?}")), [DEFAULTS, BETWEEN_SITES].concat(), ports, &servers, admin)
+}
+
+/// `stem`: the path of its files without their endings. `servers`: each with its further options.
+fn start(
+    stem: &Path,
+    mut text: String,
+    ports: &[u16],
+    servers: &[(Ipv4Addr, &str)],
+    admin: u16,
+) -> Result<Process, String> {
+    let (config, log) = (stem.with_extension("cfg"), stem.with_extension("log"));
     for port in ports {
         text += &format!("listen port-{port}\n  bind 127.0.0.1:{port}\n");
         text.extend(
-            (0..instances)
-                .map(host)
-                .map(|host| format!("  server {host} {host}:{port} check port {admin}\n")),
+            servers
+                .iter()
+                .map(|(host, more)| format!("  server {host} {host}:{port} check port {admin}{more}\n")),
         );
     }
     cache::write(&config, &text)?;

@@ -10,7 +10,7 @@ mod haproxy;
 #[cfg(feature = "drills")]
 pub use balancer::Balancer;
 #[cfg(feature = "drills")]
-pub use haproxy::haproxy;
+pub use haproxy::{haproxy, haproxy_in};
 pub use pointsman_sandbox::local::fleet::*;
 
 use crate::process::wait_for;

@@ -1,14 +1,16 @@
 //! The clients of a day, by topic.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::journal::{Journal, poll};
 use super::jvm::Jvm;
 use super::options::Options;
 use super::records::{self, Content};
+use super::sites::{self, Sites};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
-use crate::judge::{self, Copied, Custody, Day, Group, Incident, Kind};
+use crate::judge::{self, Announcement, Copied, Custody, Day, Group, Incident, Kind, Network};
+use crate::sites::{Node, Site};
 
 /// How long a busy machine may take to pass a response to its application.
 pub(super) const DELAY: Duration = Duration::from_secs(2);
@@ -26,7 +28,14 @@ pub(super) const DIRECT: &str = ".direct.";
 pub(super) struct Applications<'a> {
     options: &'a Options,
     journal: &'a Journal,
+    sites: Option<&'a Sites>,
+    /// For the drill's own requests, and the clients without a site.
     pub(super) jvm: Jvm,
+    site_jvms: BTreeMap<Site, Jvm>,
+    /// On sites.
+    pub(super) network: Option<Network>,
+    /// Each with the name of its topic.
+    announcements: Vec<(String, Announcement)>,
     /// Each with the name of a topic that it concerns.
     incidents: Vec<(String, Incident)>,
     /// Of all topics together.
@@ -43,7 +52,8 @@ struct Client {
     spec: DriverSpec,
     /// An index of `topics`.
     topic: usize,
-    /// `None`: it runs in the JVM.
+    site: Option<Site>,
+    /// `None`: it runs in a JVM.
     driver: Option<Driver>,
     started: Duration,
     rewound: Option<Duration>,
@@ -52,12 +62,31 @@ struct Client {
 }
 
 impl<'a> Applications<'a> {
-    pub(super) fn new(options: &'a Options, journal: &'a Journal) -> Result<Self, String> {
-        let jvm = Jvm::start(&journal.dir)?;
+    /// Installs all libraries of the day.
+    pub(super) fn install(options: &Options) -> Result<(), String> {
+        let mut libraries = options.libraries.iter().chain(&options.transactional);
+        libraries.try_for_each(|library| install(*library).map(drop))?;
+        Jvm::install().map(drop)
+    }
+
+    pub(super) fn new(
+        options: &'a Options,
+        sites: Option<&'a Sites>,
+        journal: &'a Journal,
+    ) -> Result<Self, String> {
+        let (jvm, mut site_jvms) = (Jvm::start(&journal.dir.join("java.log"))?, BTreeMap::new());
+        for site in Site::ALL.into_iter().filter(|_| sites.is_some()) {
+            let log = journal.dir.join(format!("java-{site:?}.log"));
+            site_jvms.insert(site, sites::on(sites, Node::Clients(site), || Jvm::start(&log))?);
+        }
         Ok(Self {
             options,
             journal,
+            sites,
             jvm,
+            site_jvms,
+            network: None,
+            announcements: Vec::new(),
             incidents: Vec::new(),
             copies: Vec::new(),
             custody: Custody::default(),
@@ -84,7 +113,23 @@ impl<'a> Applications<'a> {
         );
     }
 
-    pub(super) fn start(&mut self, library: ClientKind, mut spec: DriverSpec) -> Result<(), String> {
+    /// Notes what Pointsman says of the copy of each topic.
+    pub(super) fn announce(&mut self, announced: impl Fn(&str) -> Announcement) {
+        self.announcements.extend(self.topics.iter().map(|(name, ..)| (name.clone(), announced(name))));
+    }
+
+    /// Starts a client. On sites they take turns, but only the drill's own host reaches the brokers.
+    pub(super) fn start(&mut self, library: ClientKind, spec: DriverSpec) -> Result<(), String> {
+        let has_site = self.sites.is_some() && !spec.client.contains(DIRECT);
+        self.start_in(has_site.then(|| Site::ALL[self.clients.len() % Site::ALL.len()]), library, spec)
+    }
+
+    pub(super) fn start_in(
+        &mut self,
+        site: Option<Site>,
+        library: ClientKind,
+        mut spec: DriverSpec,
+    ) -> Result<(), String> {
         let topic = self.topics.iter().rposition(|(name, ..)| *name == spec.topic).ok_or("unknown topic")?;
         let op = match (spec.mode, self.topics[topic].1) {
             (Mode::Consume, Content::Transactions | Content::Attempts) => {
@@ -102,10 +147,25 @@ impl<'a> Applications<'a> {
         };
         let started = self.journal.clock.now();
         let driver = match library {
-            ClientKind::Java if spec.mode != Mode::Transact => self.jvm.send(op, &spec).map(|()| None)?,
-            _ => Some(Driver::start(&install(library)?, &spec)?),
+            ClientKind::Java if spec.mode != Mode::Transact => {
+                self.jvm_in(site).send(op, &spec).map(|()| None)?
+            }
+            _ => {
+                let (program, sites) = (install(library)?, self.sites);
+                let start = || Driver::start(&program, &spec);
+                Some(site.map_or_else(start, |site| sites::on(sites, Node::Clients(site), start))?)
+            }
         };
-        self.clients.push(Client { library, spec, topic, driver, started, rewound: None, closed: None });
+        self.clients.push(Client {
+            library,
+            spec,
+            topic,
+            site,
+            driver,
+            started,
+            rewound: None,
+            closed: None,
+        });
         Ok(())
     }
 
@@ -233,6 +293,12 @@ impl<'a> Applications<'a> {
                 .collect(),
             copies: self.copies.iter().filter(|copied| copied.at < *deleted).cloned().collect(),
             custody: if *deleted == Duration::MAX { self.custody.clone() } else { Custody::default() },
+            announcements: self
+                .announcements
+                .iter()
+                .filter(|(topic, announced)| topic == name && announced.at < *deleted)
+                .map(|(_, announced)| *announced)
+                .collect(),
             ..judge::Topic::default()
         };
         let mut topics: Vec<judge::Topic> = self.topics.iter().map(empty).collect();
@@ -243,6 +309,7 @@ impl<'a> Applications<'a> {
             if client.is_reader() {
                 topics[client.topic].readers.push(judge::Reader {
                     name,
+                    site: client.site,
                     started: client.started,
                     starts_at_end: client.spec.settings.values().any(|value| value == "latest"),
                     partitions: client.spec.partitions,
@@ -266,17 +333,22 @@ impl<'a> Applications<'a> {
                     writes: records::writes(&client.spec, self.topics[client.topic].1, &events, clock),
                     alive_at: client.closed.unwrap_or_default(),
                     errors,
-                    ..judge::Writer::default()
+                    site: client.site,
                 });
             }
         }
-        Day { topics, delay: DELAY, settling: SETTLING + self.options.rebalance_delay, ..Day::default() }
+        let settling = SETTLING + self.options.rebalance_delay;
+        Day { topics, delay: DELAY, settling, network: self.network.clone(), ..Day::default() }
+    }
+
+    fn jvm_in(&self, site: Option<Site>) -> &Jvm {
+        site.map_or(&self.jvm, |site| &self.site_jvms[&site])
     }
 
     fn events(&self, client: &Client) -> Vec<Event> {
         match &client.driver {
             Some(driver) => driver.look(<[Event]>::to_vec),
-            None => self.jvm.events(&client.spec.client),
+            None => self.jvm_in(client.site).events(&client.spec.client),
         }
     }
 
@@ -286,13 +358,10 @@ impl<'a> Applications<'a> {
         op: &str,
         act: fn(&mut Driver),
     ) -> Result<(), String> {
-        for client in self.clients.iter_mut().filter(|client| chosen(client)) {
-            match &mut client.driver {
-                Some(driver) => act(driver),
-                None => self.jvm.send(op, &client.spec)?,
-            }
-        }
-        Ok(())
+        let clients = self.clients.iter_mut().filter(|client| chosen(client));
+        clients.filter_map(|client| client.driver.as_mut()).for_each(act);
+        let mut of_jvms = self.clients.iter().filter(|client| chosen(client) && client.driver.is_none());
+        of_jvms.try_for_each(|client| self.jvm_in(client.site).send(op, &client.spec))
     }
 
     fn wait(

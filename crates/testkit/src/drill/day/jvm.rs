@@ -1,4 +1,4 @@
-//! One JVM for all Java clients of a day, because the start of a JVM costs seconds of CPU time.
+//! One JVM for all Java clients of a day or of a site, because the start of a JVM costs seconds of CPU time.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::clients::{DriverSpec, Event, java};
+use crate::clients::{DriverSpec, Event, Program, java};
 use crate::kafka::install::LINES;
 use crate::process::{Process, wait_for};
 
@@ -34,9 +34,13 @@ struct Line {
 }
 
 impl Jvm {
-    pub(super) fn start(dir: &Path) -> Result<Self, String> {
-        let mut command = java::with_tokens("Day", &[SOURCE, LINES])?.command();
-        let log = File::create(dir.join("java.log")).map_err(|e| format!("java.log: {e}"))?;
+    pub(super) fn install() -> Result<Program, String> {
+        java::with_tokens("Day", &[SOURCE, LINES])
+    }
+
+    pub(super) fn start(log: &Path) -> Result<Self, String> {
+        let mut command = Self::install()?.command();
+        let log = File::create(log).map_err(|e| format!("{}: {e}", log.display()))?;
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         let mut process = Process::spawn("Java clients", &mut command)?;
         let (input, output) = process.take_stdin().zip(process.take_stdout()).ok_or("a JVM without pipes")?;

@@ -4,6 +4,7 @@
 //! events, and what the brokers held.
 
 mod applications;
+mod cuts;
 pub mod direct;
 mod endurance;
 mod journal;
@@ -12,9 +13,11 @@ mod options;
 mod plan;
 mod play;
 mod readiness;
+mod recommended;
 mod records;
 mod report;
 mod setup;
+mod sites;
 mod stage;
 
 pub(super) use journal::poll;
@@ -25,9 +28,13 @@ pub(super) use stage::chain_status;
 
 use super::traffic::print;
 use crate::process::load_average;
+use crate::skip::skipped;
+use applications::Applications;
 use journal::Journal;
 use play::Play;
 use report::Report;
+use sites::Sites;
+use stage::Stage;
 
 /// Runs a day for each set-up and seed, and prints their reports. An error lists the days that have failed.
 pub fn run(options: &Options) -> Result<(), String> {
@@ -48,12 +55,28 @@ fn day(options: &Options, setup: &Setup, seed: u64) -> Result<String, String> {
     if options.endurance {
         return endurance::run(options, setup, seed);
     }
+    if !setup.has_sites {
+        return judged_day(options, setup, None, seed);
+    }
+    let sites = match Sites::new() {
+        Ok(sites) => sites,
+        Err(why) => {
+            skipped("drill day --setup sites", &why);
+            return Ok(format!("skipped; {why}"));
+        }
+    };
+    // Nothing can be installed from within a namespace.
+    Stage::install(options, setup).and_then(|_| Applications::install(options))?;
+    sites.as_operator(|| judged_day(options, setup, Some(&sites), seed))
+}
+
+fn judged_day(options: &Options, setup: &Setup, sites: Option<&Sites>, seed: u64) -> Result<String, String> {
     let events = options.plan(setup, seed);
     let names: Vec<&str> = events.iter().map(|event| event.name()).collect();
     let title = format!("day --setup {} --seeds {seed} --events {}", setup.name, names.join(","));
     let journal = Journal::create(&setup.name, seed)?;
     journal.note(&title);
-    let mut play = Play::new(options, setup, &journal)?;
+    let mut play = Play::new(options, setup, sites, &journal)?;
     let played = play.run(&events, seed);
     let verdicts = play.applications.history().judge();
     let report = Report { verdicts, problems: played.err().into_iter().chain(play.stage.stop()).collect() };

@@ -21,6 +21,8 @@ cargo xtask drill day [options]
                           fleet    plain with three instances on etcd, behind a load balancer
                           peers    fleet with peer_listen, behind HAProxy, on an etcd of three members
                           copy     plain with replication: asynchronous; nobody creates topics on a standby
+                          sites    copy+peers on three sites in network namespaces, with the settings of pointsman init. Each site has
+                                   an instance, a member of etcd, HAProxy and clients. Needs root, and is skipped without
                           flat     mesh without standbys and without one log
                           old      the first chain runs Kafka 3.9
                           tokens   secure with short tokens, and a new login every 10 s on both legs; java, librdkafka and franz
@@ -48,6 +50,15 @@ cargo xtask drill day [options]
                           switch+FAULT         the fault strikes during the command: restart, crash, crash-blank, crash-stale,
                                                kill-leader, kill-member, kill-instance, pause-instance or lose-etcd
                           migrate+crash, reset+crash
+                        With sites, links fail for up to 45 s, and get 30 s to recover. Seeds draw the first two:
+                          cut                  the seed chooses links, silence or resets, and one direction or both
+                          cut+destroy          the active cluster is destroyed meanwhile, and replaced by an empty one
+                          cut+FAULT            kill-instance, pause-instance, kill-member or switch strikes during the cut
+                          one-loses-standby    the instance in C loses the standby; then the active cluster is destroyed
+                          two-lose-active      the instances beside the standby and in C lose the active cluster
+                          one-loses-both       all instances lose the active cluster, and the one beside it the standby too
+                          active-site-is-deaf  no packet reaches the site of the active cluster
+                          all-lose-active, all-lose-standby, all-lose-etcd, peers-lose-each-other
   --world               with copy and without mesh, adds changes on the clusters to the seeded events. --events takes them too:
                         direct-writer, short-default, trim-copy, delete-copy, quota, and return-cut (a return with cut files)
   --outage SECONDS      how long the events etcd, busy, slow-broker and idle last, default 20
@@ -250,6 +261,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_usage_names_each_written_scene() {
+        for (name, _) in crate::sites::written::ALL {
+            assert!(USAGE.contains(name), "{name}");
+        }
+    }
+
+    #[test]
     fn wrong_options_are_refused_with_their_cause() {
         for (args, cause) in [
             ("--setup control+mesh", "expected control"),
@@ -270,6 +288,10 @@ mod tests {
             ("--events switch+kill-leader", "plain has no event switch+kill-leader"),
             ("--setup flat --events switch", "flat has no event switch"),
             ("--setup flat --events evacuate,migrate", "event 2, migrate,"),
+            ("--setup copy+peers --events cut", "copy+peers has no event cut"),
+            ("--setup sites+mesh", "sites joins only with"),
+            ("--setup sites --events lose,all-lose-etcd,return", "event 2, all-lose-etcd,"),
+            ("--setup sites --endurance", "has no cuts"),
             ("--setup tokens", "needs --clients"),
             ("--transactions sarama", "has no transactions"),
             ("--without order", "expected gate"),

@@ -2,8 +2,10 @@
 
 use std::str::FromStr;
 
+use super::cuts::{Cuts, Trouble};
 use super::setup::Setup;
 use crate::rng::Rng;
+use crate::sites::written;
 
 /// Something that happens while the clients run. A number is the index of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +50,8 @@ pub(super) enum Event {
     SlowBroker,
     /// Nothing happens, so no connection may end.
     Idle,
+    /// Links between sites fail, and heal.
+    Cuts(Cuts),
     /// A command, and the fault that strikes while it runs.
     During(&'static Self, &'static Self),
 }
@@ -68,7 +72,7 @@ pub(super) enum Change {
 }
 
 /// Each event with its name, and how often a round has it. Each loss brings its own return.
-const EVENTS: [(Event, &str, usize); 44] = [
+const EVENTS: [(Event, &str, usize); 50] = [
     (Event::Switch(0), "switch", 2),
     (Event::Switch(1), "switch-b", 1),
     (Event::Lose(0), "lose", 1),
@@ -113,7 +117,19 @@ const EVENTS: [(Event, &str, usize); 44] = [
     (Event::During(&Event::Switch(0), &Event::LoseEtcd), "switch+lose-etcd", 0),
     (Event::During(&Event::Migrate, &Event::Crash), "migrate+crash", 0),
     (Event::During(&Event::Reset, &Event::Crash), "reset+crash", 0),
+    (Event::Cuts(Cuts::Drawn), "cut", 2),
+    (Event::Cuts(Cuts::Destroying), "cut+destroy", 1),
+    (Event::Cuts(Cuts::With(Trouble::KillInstance)), "cut+kill-instance", 0),
+    (Event::Cuts(Cuts::With(Trouble::PauseInstance)), "cut+pause-instance", 0),
+    (Event::Cuts(Cuts::With(Trouble::KillMember)), "cut+kill-member", 0),
+    (Event::Cuts(Cuts::With(Trouble::Switch)), "cut+switch", 0),
 ];
+
+/// Each event with its name, also the written scenes.
+fn named() -> impl Iterator<Item = (Event, &'static str)> {
+    let written = written::ALL.map(|(name, scene)| (Event::Cuts(Cuts::Written(scene)), name));
+    EVENTS.map(|(event, name, _)| (event, name)).into_iter().chain(written)
+}
 
 #[derive(Clone, Copy, Default)]
 struct State {
@@ -196,14 +212,14 @@ impl State {
             Event::Evacuate => Some(Self { is_evacuated: true, ..self }),
             Event::Switch(_) | Event::Migrate | Event::Reset | Event::StopEtcd => Some(self),
             Event::CrashBlank | Event::CrashStale | Event::Seek => Some(self),
-            Event::Busy | Event::SlowBroker | Event::Idle => Some(self),
+            Event::Busy | Event::SlowBroker | Event::Idle | Event::Cuts(_) => Some(self),
         }
     }
 }
 
 impl Event {
     pub(super) fn name(self) -> &'static str {
-        EVENTS.iter().find(|(event, ..)| *event == self).map_or("", |(_, name, _)| name)
+        named().find(|(event, _)| *event == self).map_or("", |(_, name)| name)
     }
 
     /// Its share of the day's length. An outage has to last until clients work on the standby.
@@ -241,6 +257,7 @@ impl Event {
             // The log is read without a login.
             Self::Seek => !setup.is_control && !setup.is_secure,
             Self::KillMember => setup.has_peers,
+            Self::Cuts(_) => setup.has_sites,
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
             Self::Switch(0)
             | Self::Restart
@@ -265,8 +282,10 @@ impl FromStr for Event {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = EVENTS.iter().find(|(_, name, _)| *name == text).map(|(event, ..)| *event);
-        found.ok_or_else(|| format!("expected one of {}", EVENTS.map(|(_, name, _)| name).join(", ")))
+        let found = named().find(|(_, name)| *name == text).map(|(event, _)| event);
+        found.ok_or_else(|| {
+            format!("expected one of {}", Vec::from_iter(named().map(|(_, name)| name)).join(", "))
+        })
     }
 }
 
@@ -287,7 +306,8 @@ mod tests {
 
     #[test]
     fn every_seed_gives_a_possible_order_of_every_kind_of_event() {
-        for (name, kinds) in [("control", 5), ("secure", 10), ("mesh", 13), ("fleet", 13), ("fleet+mesh", 16)]
+        for (name, kinds) in
+            [("control", 5), ("secure", 10), ("mesh", 13), ("fleet", 13), ("fleet+mesh", 16), ("sites", 15)]
         {
             let setup = name.parse().unwrap();
             for seed in 0..200 {

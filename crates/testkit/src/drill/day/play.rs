@@ -3,7 +3,9 @@
 mod calm;
 mod evidence;
 mod faults;
+mod history;
 mod rounds;
+mod scenes;
 mod seek;
 mod world;
 
@@ -18,14 +20,17 @@ use super::options::Options;
 use super::plan::Event;
 use super::records::Content;
 use super::setup::Setup;
+use super::sites::Sites;
 use super::stage::{SEASONAL, Stage};
 use crate::clients::ClientKind::{self, Franz, Java, Librdkafka};
-use crate::clients::{DriverSpec, Mode, Reset, idempotent, install};
+use crate::clients::{DriverSpec, Mode, Reset, idempotent};
 use crate::etcd::Etcd;
 use crate::fleet::Instance;
 use crate::judge::{Loss, promises};
 use crate::process::Process;
 use crate::rng::Rng;
+use crate::sites::{Node, Site};
+use history::History;
 
 /// Java's topic of [`orders`]. It also has the readers that start late.
 const ORDERS: &str = "orders-java";
@@ -63,6 +68,7 @@ pub(super) struct Play<'a> {
     pending_fault: Option<Event>,
     /// The state file at the start of the day.
     first_state: Option<Vec<u8>>,
+    history: History,
 }
 
 /// A cluster that is down.
@@ -86,14 +92,15 @@ enum Role {
 }
 
 impl<'a> Play<'a> {
-    pub(super) fn new(options: &'a Options, setup: &'a Setup, journal: &'a Journal) -> Result<Self, String> {
-        options
-            .libraries
-            .iter()
-            .chain(&options.transactional)
-            .try_for_each(|library| install(*library).map(drop))?;
+    pub(super) fn new(
+        options: &'a Options,
+        setup: &'a Setup,
+        sites: Option<&'a Sites>,
+        journal: &'a Journal,
+    ) -> Result<Self, String> {
+        Applications::install(options)?;
         let (applications, stage) =
-            (Applications::new(options, journal)?, Stage::spawn(options, setup, journal)?);
+            (Applications::new(options, sites, journal)?, Stage::spawn(options, setup, sites, journal)?);
         Ok(Self {
             options,
             setup,
@@ -108,6 +115,7 @@ impl<'a> Play<'a> {
             seasonal_partitions: PARTITIONS,
             pending_fault: None,
             first_state: None,
+            history: History::default(),
         })
     }
 
@@ -115,8 +123,11 @@ impl<'a> Play<'a> {
     pub(super) fn run(&mut self, events: &[Event], seed: u64) -> Result<(), String> {
         self.start_servers()?;
         self.start_clients()?;
+        self.begin_history(seed)?;
         let played = self.play(events, &mut Rng::new(seed)).inspect_err(|why| self.journal.note(why));
-        played.and(self.finish())
+        let finished = self.finish();
+        self.note_moves();
+        played.and(finished)
     }
 
     pub(super) fn start_servers(&mut self) -> Result<(), String> {
@@ -225,7 +236,7 @@ impl<'a> Play<'a> {
             Event::World(change) => self.change(change),
             Event::Restart => self.restart(Process::terminate, Duration::ZERO),
             Event::Crash => self.restart(Process::kill, Duration::ZERO),
-            Event::Takeover => self.instance().take_over(),
+            Event::Takeover => self.stage.launch(Instance::take_over),
             Event::Migrate => {
                 (self.orders_chain, self.has_migrated) = (1 - self.orders_chain, true);
                 let to = self.stage.chains[self.orders_chain][0].name();
@@ -260,6 +271,7 @@ impl<'a> Play<'a> {
                 self.instance().process.resume();
                 Ok(())
             }
+            Event::Cuts(cuts) => self.play_scene(cuts),
             Event::Seek => self.seek(),
             Event::Evacuate => self.evacuate(),
             Event::CrashBlank => self.crash_with_state(None),
@@ -280,7 +292,7 @@ impl<'a> Play<'a> {
             Event::LoseEtcd => {
                 self.stage.etcd.iter_mut().for_each(Etcd::kill);
                 sleep(FLEET_FAULT);
-                Etcd::restart_all(&mut self.stage.etcd)
+                self.stage.start_etcd()
             }
         }
     }
@@ -317,7 +329,7 @@ impl<'a> Play<'a> {
         self.stage.etcd.iter_mut().for_each(Etcd::kill);
         sleep(self.options.outage);
         let progress = self.applications.wait_progress();
-        Etcd::restart_all(&mut self.stage.etcd)?;
+        self.stage.start_etcd()?;
         self.journal.note("etcd is back");
         progress.map_err(|why| format!("traffic has stopped without etcd: {why}"))
     }
@@ -329,7 +341,7 @@ impl<'a> Play<'a> {
     fn restart(&mut self, end: fn(&mut Process), down: Duration) -> Result<(), String> {
         end(&mut self.instance().process);
         sleep(down);
-        self.instance().restart()
+        self.stage.launch(Instance::restart)
     }
 
     fn lose(&mut self, chain: usize) -> Result<(), String> {
@@ -345,6 +357,7 @@ impl<'a> Play<'a> {
         let now = self.journal.clock.now();
         self.note(promises::Event::Stall, None, paused..now, None);
         self.stage.chains[chain][active].kill(&Vec::from_iter(0..self.options.brokers));
+        self.note_missing(Node::Cluster(Site::ALL[active]), true);
         self.applications.resume_readers()?;
         let name = self.stage.chains[chain][active].name().to_owned();
         self.journal.note(&format!("{name} is down"));
@@ -366,13 +379,15 @@ impl<'a> Play<'a> {
     fn bring_back(&mut self) -> Result<(), String> {
         let Some(Lost { chain, index, failover, is_cut }) = self.lost.take() else { return Ok(()) };
         let (since, loss) = (failover.start, Loss { until: self.journal.clock.now(), is_final: is_cut });
-        if !self.setup.is_control {
+        // On sites the judge derives the failover from the missing cluster.
+        if !self.setup.is_control && !self.setup.has_sites {
             self.note(promises::Event::Failover, Some(chain), failover, Some(loss));
         }
         let cluster = &mut self.stage.chains[chain][index];
         cluster.restart(&Vec::from_iter(0..self.options.brokers))?;
         cluster.wait_ready()?;
         self.journal.note(&format!("{} is up", cluster.name()));
+        self.note_missing(Node::Cluster(Site::ALL[index]), false);
         if self.setup.is_control {
             self.note(promises::Event::Unavailable, None, since..self.journal.clock.now(), None);
         }
@@ -431,9 +446,21 @@ impl<'a> Play<'a> {
                 }
                 _ => BTreeMap::new(),
             });
-            self.applications.start(library, spec)?;
+            let is_everywhere = topic == orders(library) && matches!(role, Role::Producer | Role::Group);
+            match self.setup.has_sites && self.step == 0 && is_everywhere {
+                true => self.start_in_each_site(library, &spec)?,
+                false => self.applications.start(library, spec)?,
+            }
         }
         Ok(())
+    }
+
+    fn start_in_each_site(&mut self, library: ClientKind, spec: &DriverSpec) -> Result<(), String> {
+        Site::ALL.into_iter().try_for_each(|site| {
+            let name = format!("{}_{site:?}", spec.client);
+            let spec = DriverSpec { client: name.clone(), group: name, ..spec.clone() };
+            self.applications.start_in(Some(site), library, spec)
+        })
     }
 
     fn spec(&self, library: ClientKind, mode: Mode, topic: &str) -> DriverSpec {

@@ -25,13 +25,16 @@ pub(in crate::drill) struct Setup {
     /// The slots are dealt to the instances. Clients only bootstrap through the load balancer.
     pub(super) is_dealt: bool,
     pub(super) has_wrong_clocks: bool,
+    /// Three sites in network namespaces, whose links can be cut.
+    pub(super) has_sites: bool,
 }
 
 impl Setup {
     /// Whether it has a feature that the drill `peers` lacks.
     pub(in crate::drill) fn is_only_for_days(&self) -> bool {
-        [self.is_control, self.is_secure, self.is_flat, self.is_old, self.is_dealt, self.has_wrong_clocks]
-            .contains(&true)
+        let of_fleets = [self.is_dealt, self.has_wrong_clocks, self.has_sites];
+        [self.is_control, self.is_secure, self.is_flat, self.is_old].contains(&true)
+            || of_fleets.contains(&true)
     }
 
     /// The clusters of each chain. A chain has the name of its first cluster.
@@ -59,6 +62,10 @@ impl FromStr for Setup {
                 "mesh" => setup.is_mesh = true,
                 "fleet" => setup.is_fleet = true,
                 "peers" => (setup.is_fleet, setup.has_peers) = (true, true),
+                "sites" => {
+                    (setup.is_fleet, setup.has_peers) = (true, true);
+                    (setup.is_replicated, setup.has_sites) = (true, true);
+                }
                 "copy" => setup.is_replicated = true,
                 "flat" => (setup.is_mesh, setup.is_flat) = (true, true),
                 "old" => setup.is_old = true,
@@ -67,10 +74,15 @@ impl FromStr for Setup {
                 "clocks" => (setup.is_fleet, setup.has_wrong_clocks) = (true, true),
                 _ => {
                     return Err(
-                        "expected control, or any of plain, secure, rights, tokens, mesh, flat, fleet, peers, dealt, clocks, old and copy joined with +",
+                        "expected control, or any of plain, secure, rights, tokens, mesh, flat, fleet, peers, sites, dealt, clocks, old and copy joined with +",
                     );
                 }
             }
+        }
+        if setup.has_sites
+            && [setup.is_mesh, setup.is_dealt, setup.has_authorizer, setup.has_wrong_clocks].contains(&true)
+        {
+            return Err("sites joins only with secure, tokens and old");
         }
         if setup.is_flat && setup.is_replicated {
             return Err("flat has no standby for copy");

@@ -11,13 +11,16 @@ use serde_json::Value;
 
 use super::journal::{Journal, poll};
 use super::options::Options;
+use super::recommended::Recommended;
 use super::setup::Setup;
+use super::sites::{self, Sites};
 use crate::clients::ClientKind;
 use crate::drill::copies::Copies;
 use crate::etcd::Etcd;
 use crate::fleet::{self, Balancer, Instance, clocks};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, Release, free_ports};
 use crate::security::{AUTHORIZER, Credentials, Files, Mechanism, Method, grant_rights};
+use crate::sites::{Links, Node, Site};
 use crate::{build, cache, process, tools};
 
 /// The topic that is grown, deleted and created. In a mesh it is on the second chain.
@@ -52,13 +55,17 @@ const ACLS: &str = "\
 pub(super) struct Stage<'a> {
     options: &'a Options,
     setup: &'a Setup,
+    sites: Option<&'a Sites>,
     journal: &'a Journal,
+    /// On sites.
+    recommended: Option<Recommended>,
     binary: PathBuf,
     ports: Vec<u16>,
     files: Option<Arc<Files>>,
     pub(super) kafka: Kafka,
     balancer: Option<Balancer>,
-    haproxy: Option<process::Process>,
+    /// That of the drill itself, and those of the sites.
+    haproxies: Vec<process::Process>,
     /// Empty in the control.
     pub(super) instances: Vec<Instance>,
     /// The index of the instance that gets commands and faults.
@@ -68,25 +75,35 @@ pub(super) struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    /// Starts the clusters, without waiting for them.
-    pub(super) fn spawn(
-        options: &'a Options,
-        setup: &'a Setup,
-        journal: &'a Journal,
-    ) -> Result<Self, String> {
+    /// Returns the binary to test, and the releases of Kafka: the current one, and that of the set-up `old`.
+    pub(super) fn install(
+        options: &Options,
+        setup: &Setup,
+    ) -> Result<(PathBuf, Kafka, Option<Kafka>), String> {
         let binary = match &options.binary {
             None if options.without.is_some() => build::broken()?,
             None if !setup.is_control => build::pointsman()?,
             given => given.clone().unwrap_or_default(),
         };
         let kafka = Kafka::install()?;
+        let old = setup.is_old.then(|| kafka.release(Release::V39)).transpose()?;
+        Ok((binary, kafka, old))
+    }
+
+    /// Starts the clusters, without waiting for them.
+    pub(super) fn spawn(
+        options: &'a Options,
+        setup: &'a Setup,
+        sites: Option<&'a Sites>,
+        journal: &'a Journal,
+    ) -> Result<Self, String> {
+        let (binary, kafka, old) = Self::install(options, setup)?;
         let files = setup
             .is_secure
             .then(|| Files::make(&binary, &journal.dir.join("files")))
             .transpose()?
             .map(Arc::new);
         files.iter().filter(|_| setup.has_tokens).try_for_each(renew_tokens)?;
-        let old = setup.is_old.then(|| kafka.release(Release::V39)).transpose()?;
         let properties = if options.endurance { LASTING_DELETIONS } else { QUICK_RETURNS };
         let spawn = |name: &&str| {
             let properties = properties
@@ -111,13 +128,15 @@ impl<'a> Stage<'a> {
         Ok(Self {
             options,
             setup,
+            sites,
             journal,
+            recommended: None,
             binary,
             ports,
             files,
             kafka,
             balancer: None,
-            haproxy: None,
+            haproxies: Vec::new(),
             instances,
             chosen: 0,
             etcd,
@@ -131,11 +150,19 @@ impl<'a> Stage<'a> {
         }
         let mut hosts = vec![Ipv4Addr::LOCALHOST];
         if self.setup.is_fleet {
-            self.etcd = Etcd::cluster(&tools::etcd()?, if self.setup.has_peers { 3 } else { 1 })?;
+            let members = match (self.setup.has_sites, self.setup.has_peers) {
+                (true, _) => Site::ALL.map(|site| sites::address(Node::Etcd(site))).to_vec(),
+                (false, has_peers) => vec![Ipv4Addr::LOCALHOST; if has_peers { 3 } else { 1 }],
+            };
+            self.etcd = Etcd::members(&tools::etcd()?, &members)?;
+            self.start_etcd()?;
             hosts = (0..INSTANCES).map(fleet::host).collect();
         }
         if let Some(files) = &self.files {
             cache::write(&files.path("acls.yaml"), ACLS)?;
+        }
+        if self.setup.has_sites {
+            self.recommended = Some(Recommended::ask(&self.binary, &self.journal.dir, &self.chains[0])?);
         }
         // The second one is for peers.
         let port = free_ports(2)?[0];
@@ -147,18 +174,14 @@ impl<'a> Stage<'a> {
                 .flatten()
                 .try_for_each(|cluster| grant_rights(&self.binary, &config, cluster))?;
         }
-        for (number, host) in (0..).zip(hosts) {
+        for (site, host) in Site::ALL.into_iter().zip(hosts) {
             let (admin, config) = (SocketAddr::from((host, port)), self.config(host, port));
             let mut environment =
-                if self.setup.has_wrong_clocks { clocks::wrong_clock(number)? } else { Vec::new() };
+                if self.setup.has_wrong_clocks { clocks::wrong_clock(site.number())? } else { Vec::new() };
             environment.extend(self.options.without.iter().map(|off| ("POINTSMAN_BROKEN", off.into())));
-            self.instances.push(Instance::start_in(
-                environment,
-                &self.binary,
-                &self.journal.dir,
-                admin,
-                &config,
-            )?);
+            let (binary, dir) = (&self.binary, &self.journal.dir);
+            let start = || Instance::start_in(environment, binary, dir, admin, &config);
+            self.instances.push(sites::on(self.sites, Node::Instance(site), start)?);
         }
         self.wait_serving().and_then(|()| self.wait_complete())?;
         self.instances
@@ -166,11 +189,37 @@ impl<'a> Stage<'a> {
             .filter(|_| self.setup.has_wrong_clocks)
             .try_for_each(clocks::check_wrong_clock)?;
         if self.setup.has_peers {
-            self.haproxy = Some(fleet::haproxy(&self.journal.dir, &self.ports, INSTANCES, port)?);
+            let (dir, ports) = (&self.journal.dir, &self.ports);
+            self.haproxies.push(fleet::haproxy(dir, ports, INSTANCES, port)?);
+            if let Some(sites) = self.sites {
+                self.haproxies.extend(sites.start_haproxies(dir, ports, port)?);
+            }
         } else if self.setup.is_fleet {
             self.balancer = Some(Balancer::start(&self.ports, INSTANCES)?);
         }
         Ok(())
+    }
+
+    /// Starts the members that are down, and waits until all have a leader.
+    pub(super) fn start_etcd(&mut self) -> Result<(), String> {
+        for (site, member) in Site::ALL.into_iter().zip(&mut self.etcd) {
+            sites::on(self.sites, Node::Etcd(site), || member.start())?;
+        }
+        self.etcd.iter().try_for_each(Etcd::wait_ready)
+    }
+
+    /// Starts another process of the chosen instance.
+    pub(super) fn launch(&mut self, how: fn(&mut Instance) -> Result<(), String>) -> Result<(), String> {
+        let instance = &mut self.instances[self.chosen];
+        sites::on(self.sites, Node::Instance(Site::ALL[self.chosen]), || how(instance))
+    }
+
+    /// On sites: makes just these links fail.
+    pub(super) fn set_links(&self, links: &Links) -> Result<(), String> {
+        let ports = |cluster| self.servers(cluster).iter().map(SocketAddr::port).collect();
+        self.sites
+            .ok_or("the day has no sites")?
+            .set_links(links, &Vec::from_iter(self.chains[0].iter().map(ports)))
     }
 
     /// The addresses for clients.
@@ -342,19 +391,30 @@ impl<'a> Stage<'a> {
         let clusters: String =
             self.chains.iter().flatten().map(|cluster| self.cluster_line(cluster)).collect();
         let main = self.virtual_cluster(host);
+        let readiness = self.recommended.as_ref().map(|of| format!("readiness: {}\n", of.readiness));
+        let readiness = readiness.unwrap_or_default();
         format!(
-            "admin: {{ listen: {host}:{admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n{main}"
+            "admin: {{ listen: {host}:{admin} }}\n{readiness}state: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n{main}"
         )
     }
 
+    fn servers(&self, cluster: &Cluster) -> Vec<SocketAddr> {
+        match self.files {
+            Some(_) => cluster.guarded(method(self.setup, cluster.name())),
+            None => cluster.addresses(),
+        }
+    }
+
     fn cluster_line(&self, cluster: &Cluster) -> String {
-        let (name, method) = (cluster.name(), method(self.setup, cluster.name()));
-        let (servers, access) = match &self.files {
-            Some(files) => (cluster.guarded(method), files.of_cluster(method)),
-            None => (cluster.addresses(), String::new()),
+        let (name, servers) = (cluster.name(), self.servers(cluster));
+        let access = self.files.as_ref().map(|files| files.of_cluster(method(self.setup, name)));
+        let access = access.unwrap_or_default();
+        let health = match &self.recommended {
+            Some(recommended) => format!(", health: {}", recommended.health),
+            None if self.options.tests_probes() => String::new(),
+            // A busy machine must not count as an outage. Killed brokers refuse connections at once.
+            None => ", health: { timeout: 20s }".to_owned(),
         };
-        // A busy machine must not count as an outage. Killed brokers refuse connections at once.
-        let health = if self.options.tests_probes() { "" } else { ", health: { timeout: 20s }" };
         format!("  {name}: {{ bootstrap_servers: {servers:?}{health}{access} }}\n")
     }
 
@@ -377,6 +437,10 @@ impl<'a> Stage<'a> {
             },
             ("failover", "{ failback: manual, hold: 1s }".to_owned()),
         ]);
+        if let Some(Recommended { failover, .. }) = &self.recommended {
+            // A failback would meet the next event by chance.
+            keys.insert("failover", failover.replacen('{', "{ failback: manual, hold: 1s,", 1));
+        }
         if self.setup.is_flat {
             keys.remove("positions");
         }

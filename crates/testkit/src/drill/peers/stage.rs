@@ -1,14 +1,14 @@
 //! The servers and witnesses of the drill. Each instance and each member of etcd has a namespace. All the rest is on 127.0.0.1.
 
-use super::network::Network;
 use crate::{
     drill::{
         bench::{now_ns, results_dir},
         day::{Setup, chain_status, poll},
+        network::Network,
     },
     etcd::Etcd,
     fleet::{self, Instance, host},
-    partitions::{INSTANCES, MEMBERS, NEWCOMER, Node, Witnesses, check_settled},
+    partitions::{INSTANCES, MEMBERS, Node, Witnesses, check_settled},
     process::{Process, wait_for},
     proxies, tools,
 };
@@ -16,9 +16,11 @@ use pointsman_sandbox::{Cluster, ClusterSpec};
 use std::{fs, net::Ipv4Addr, path::Path, sync::Arc, time::Duration};
 use tokio::runtime::Runtime;
 
-pub(super) const LIMIT: Duration = Duration::from_secs(120);
-/// The number of the witness behind HAProxy. The others have that of their instance.
-pub(super) const BALANCED: u8 = NEWCOMER + 1;
+const LIMIT: Duration = Duration::from_secs(120);
+/// The number of the only witness of a chain. It writes through HAProxy.
+pub(super) const BALANCED: u8 = INSTANCES;
+/// Its pause between two records.
+const PACE: Duration = Duration::from_millis(5);
 /// One for each chain.
 const TOPICS: [&str; 2] = ["witness", "b-witness"];
 const KAFKA: u16 = 9092;
@@ -31,14 +33,13 @@ pub(super) struct Spec<'a> {
     pub(super) setup: &'a Setup,
     /// Otherwise it is one instance with a state file.
     pub(super) is_fleet: bool,
-    pub(super) pace: Duration,
 }
 
 pub(super) struct Stage<'a> {
-    pub(super) spec: Spec<'a>,
-    pub(super) network: &'a Network,
+    spec: Spec<'a>,
+    network: &'a Network,
     dir: &'a Path,
-    pub(super) instances: Vec<Instance>,
+    instances: Vec<Instance>,
     pub(super) etcd: Vec<Etcd>,
     pub(super) clusters: Vec<Cluster>,
     /// By chain.
@@ -47,29 +48,29 @@ pub(super) struct Stage<'a> {
     pub(super) runtime: Runtime,
 }
 
-/// Plays on a new stage, and then judges. Returns the numbers of acknowledgements and of changes of the cluster. The logs of a failure stay.
+/// Plays on a new stage, and then judges. The logs of a failure stay.
 pub(super) fn with(
     spec: Spec<'_>,
     play: impl FnOnce(&mut Stage<'_>) -> Result<(), String> + Send,
-) -> Result<(usize, usize), String> {
+) -> Result<(), String> {
     // Nothing can be installed from within a namespace.
     let etcd = proxies::haproxy().and_then(|_| tools::etcd())?;
     let network = Network::new(
-        (0..=NEWCOMER).map(host).chain((0..MEMBERS).map(member_host)).chain([Ipv4Addr::LOCALHOST]),
+        (0..INSTANCES).map(host).chain((0..MEMBERS).map(member_host)).chain([Ipv4Addr::LOCALHOST]),
     )?;
     let dir = results_dir()?.join(format!("peers-{}-{}", spec.setup.name, now_ns()));
     fs::create_dir(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
-    let counts = network.on(Ipv4Addr::LOCALHOST, || {
+    let judged = network.on(Ipv4Addr::LOCALHOST, || {
         let mut stage = Stage::new(spec, &network, &dir, &etcd)?;
         let played = stage.start().and_then(|()| play(&mut stage));
         stage.judge(played)
     });
-    let counts = counts.map_err(|why| format!("{why}; logs in {}", dir.display()))?;
-    fs::remove_dir_all(&dir).map(|()| counts).map_err(|e| format!("{}: {e}", dir.display()))
+    judged.map_err(|why| format!("{why}; logs in {}", dir.display()))?;
+    fs::remove_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))
 }
 
-pub(super) fn member_host(member: u8) -> Ipv4Addr {
-    host(NEWCOMER + 1 + member)
+fn member_host(member: u8) -> Ipv4Addr {
+    host(INSTANCES + member)
 }
 
 impl<'a> Stage<'a> {
@@ -91,10 +92,10 @@ impl<'a> Stage<'a> {
             etcd: Etcd::members(etcd, &Vec::from_iter((0..MEMBERS).map(member_host)))?,
             witnesses: TOPICS[..spec.setup.chains().len()]
                 .iter()
-                .map(|topic| Witnesses::new(topic, spec.pace, false))
+                .map(|topic| Witnesses::new(topic, PACE, false))
                 .collect(),
             clusters,
-            _haproxy: fleet::haproxy(dir, &[KAFKA], NEWCOMER + 1, ADMIN)?,
+            _haproxy: fleet::haproxy(dir, &[KAFKA], INSTANCES, ADMIN)?,
             runtime,
         })
     }
@@ -105,15 +106,10 @@ impl<'a> Stage<'a> {
         }
         (0..if self.spec.is_fleet { INSTANCES } else { 1 })
             .try_for_each(|number| self.start_instance(number))?;
-        self.add_witness(BALANCED);
-        self.wait_settled()
-    }
-
-    pub(super) fn add_witness(&self, number: u8) {
-        let host = if number == BALANCED { Ipv4Addr::LOCALHOST } else { host(number) };
         for witnesses in &self.witnesses {
-            self.runtime.spawn(witnesses.clone().write(number, format!("{host}:{KAFKA}")));
+            self.runtime.spawn(witnesses.clone().write(BALANCED, format!("127.0.0.1:{KAFKA}")));
         }
+        self.wait_settled()
     }
 
     /// Starts the members that are down, and waits for a quorum.
@@ -122,21 +118,16 @@ impl<'a> Stage<'a> {
         self.etcd.iter().try_for_each(Etcd::wait_ready)
     }
 
-    pub(super) fn start_member(&mut self, member: u8) -> Result<(), String> {
+    fn start_member(&mut self, member: u8) -> Result<(), String> {
         let etcd = &mut self.etcd[usize::from(member)];
         self.network.on(member_host(member), || etcd.start())
     }
 
-    /// It does nothing if the instance runs.
-    pub(super) fn start_instance(&mut self, number: u8) -> Result<(), String> {
+    fn start_instance(&mut self, number: u8) -> Result<(), String> {
         let (host, config) = (host(number), self.config(host(number)));
-        let (instances, binary, dir) = (&mut self.instances, self.spec.binary, self.dir);
-        self.network.on(host, || match instances.get_mut(usize::from(number)) {
-            Some(instance) => instance.process.try_exit().map_or(Ok(()), |_| instance.restart()),
-            None => {
-                Instance::start(binary, dir, (host, ADMIN).into(), &config).map(|new| instances.push(new))
-            }
-        })
+        let (binary, dir) = (self.spec.binary, self.dir);
+        let started = self.network.on(host, || Instance::start(binary, dir, (host, ADMIN).into(), &config));
+        started.map(|instance| self.instances.push(instance))
     }
 
     /// Waits until every instance has all clusters, etcd and its peers, and HAProxy leads to one.
@@ -175,17 +166,14 @@ impl<'a> Stage<'a> {
     }
 
     /// The records are judged also after a failed play, because they may show its cause.
-    fn judge(&mut self, played: Result<(), String>) -> Result<(usize, usize), String> {
-        let (mut faults, mut counts) = (Vec::from_iter(played.err()), (0, 0));
+    fn judge(&mut self, played: Result<(), String>) -> Result<(), String> {
+        let mut faults = Vec::from_iter(played.err());
         for ((witnesses, names), clusters) in
             self.witnesses.iter().zip(self.spec.setup.chains()).zip(self.clusters.chunks(2))
         {
             let clusters =
                 names.iter().zip(clusters).map(|(name, of)| ((*name).to_owned(), vec![of.bootstrap()]));
-            match self.runtime.block_on(witnesses.judge(clusters.collect(), "", false)) {
-                Ok((acks, changes)) => counts = (counts.0 + acks, counts.1 + changes),
-                Err(why) => faults.push(why),
-            }
+            faults.extend(self.runtime.block_on(witnesses.judge(clusters.collect(), "", false)).err());
             if faults.is_empty() {
                 faults.extend(
                     self.runtime.block_on(witnesses.read_back(vec![format!("127.0.0.1:{KAFKA}")])).err(),
@@ -193,7 +181,7 @@ impl<'a> Stage<'a> {
             }
         }
         faults.extend(self.instances.iter_mut().filter_map(fleet::kill_and_check));
-        if faults.is_empty() { Ok(counts) } else { Err(faults.join("; ")) }
+        if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
     }
 
     fn config(&self, host: Ipv4Addr) -> String {

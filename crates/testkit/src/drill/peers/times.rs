@@ -1,4 +1,4 @@
-//! The part `times`: how long a producer behind HAProxy gets no acknowledgement. A missed aim is reported, and fails nothing.
+//! The measurements: how long a producer behind HAProxy gets no acknowledgement. A missed aim is reported, and fails nothing.
 
 use super::stage::{self, BALANCED, Spec, Stage};
 use crate::{etcd::Etcd, process::load_average};

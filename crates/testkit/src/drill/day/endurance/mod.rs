@@ -28,6 +28,9 @@ pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
     if setup.is_control {
         return Err("--endurance measures Pointsman: choose another set-up than control".to_owned());
     }
+    if setup.has_sites {
+        return Err("--endurance has no cuts: choose copy+peers in place of sites".to_owned());
+    }
     if let Some(event) = events.iter().find(|event| matches!(event, Event::During(_, Event::KillLeader))) {
         return Err(format!("--endurance: {} may end the measured process, which hides leaks", event.name()));
     }
@@ -44,7 +47,7 @@ pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
 /// Prints the report, and returns its summary. The logs always stay.
 pub(super) fn run(options: &Options, setup: &Setup, seed: u64) -> Result<String, String> {
     let journal = Journal::create(&setup.name, seed)?;
-    let (mut play, mut outcome) = (Play::new(options, setup, &journal)?, Outcome::default());
+    let (mut play, mut outcome) = (Play::new(options, setup, None, &journal)?, Outcome::default());
     let played = outcome.play(&mut play, (options, setup, &journal), seed);
     let Outcome { levels, pauses, events, mut failures } = outcome;
     failures.extend(played.err().into_iter().chain(play.stage.stop()).chain(levels.failures()));

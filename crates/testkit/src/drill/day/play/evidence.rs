@@ -12,6 +12,7 @@ impl Play<'_> {
         super::super::readiness::before(event, &self.stage, self.options, self.journal)?;
         let (since, lost) = (self.journal.clock.now(), self.lost.as_ref().map(|lost| lost.chain));
         let done = self.apply(event).and_then(|()| self.stage.wait_serving());
+        self.note_moves();
         let instance =
             if self.setup.has_peers { promises::Event::Instance } else { promises::Event::LoneInstance };
         let (promised, chain) = match event {
@@ -26,6 +27,8 @@ impl Play<'_> {
             Event::Busy | Event::SlowBroker | Event::KillMember => (promises::Event::Stall, None),
             // These excuse nothing. A command and its fault have noted themselves.
             Event::Seek | Event::Idle | Event::During(..) => return done,
+            // The judge derives their incidents from the links.
+            Event::Cuts(_) => return done,
             Event::LoseEtcd | Event::StopEtcd => (promises::Event::Etcd, None),
             // An outage is noted at its end.
             Event::Lose(_) | Event::Delete | Event::Create | Event::Grow => return done,
@@ -67,14 +70,19 @@ impl Play<'_> {
     pub(super) fn note_copies(&mut self, standbys: Vec<String>, at: Duration) -> Result<(), String> {
         let mut copied = Copied { at, ids: Default::default() };
         for bootstrap in standbys {
-            let spec = DriverSpec { bootstrap, credentials: None, ..self.spec(Java, Mode::Administer, "") };
-            copied.ids.extend(self.applications.jvm.inventory(spec)?);
+            copied.ids.extend(self.inventory(bootstrap)?);
         }
         self.applications.copies.extend(self.setup.is_replicated.then_some(copied));
         Ok(())
     }
 
-    fn mode(&self) -> promises::Mode {
+    /// The ids of all records of the cluster at these addresses.
+    pub(super) fn inventory(&mut self, bootstrap: String) -> Result<Vec<String>, String> {
+        let spec = DriverSpec { bootstrap, credentials: None, ..self.spec(Java, Mode::Administer, "") };
+        self.applications.jvm.inventory(spec)
+    }
+
+    pub(super) fn mode(&self) -> promises::Mode {
         let is_synchronous =
             self.options.keys.iter().any(|(key, value)| key == "replication" && value == "synchronous");
         match self.setup.is_replicated {

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use super::super::chain_status;
-use super::{FLEET_FAULT, Play, Process, Rng};
+use super::{FLEET_FAULT, Instance, Play, Process, Rng};
 
 /// The longest time from the first step of a command to its fault, in milliseconds. The bounds take turns, because a command's length varies.
 const STRIKE_WITHIN: [usize; 3] = [400, 10, 50];
@@ -37,22 +37,21 @@ impl Play<'_> {
         let file = self.stage.state_file();
         let changed = state.map_or_else(|| fs::remove_file(&file), |state| fs::write(&file, state));
         changed.map_err(|e| format!("{}: {e}", file.display()))?;
-        self.instance().restart()
+        self.stage.launch(Instance::restart)
     }
 
     pub(super) fn kill_member(&mut self) -> Result<(), String> {
-        let member = &mut self.stage.etcd[self.stage.chosen];
-        member.kill();
+        self.stage.etcd[self.stage.chosen].kill();
         sleep(FLEET_FAULT);
         let written = self.applications.wait_written();
-        member.restart().and(written)
+        self.stage.start_etcd().and(written)
     }
 
     pub(super) fn kill_instance(&mut self) -> Result<(), String> {
         self.instance().process.kill();
         sleep(FLEET_FAULT);
         let written = self.applications.wait_written();
-        self.instance().restart().and(written)
+        self.stage.launch(Instance::restart).and(written)
     }
 
     /// Something that changes with the first step of a command.

@@ -21,7 +21,7 @@ impl Play<'_> {
     ) -> Result<Windows, String> {
         (self.round, self.step, self.has_migrated) = (self.round + 1, 0, self.orders_chain != 0);
         if self.round > 1 {
-            self.applications = Applications::new(self.options, self.journal)?;
+            self.applications = Applications::new(self.options, None, self.journal)?;
         }
         self.start_clients()?;
         let played: Result<Windows, String> = events.iter().map(|event| self.timed(*event, rng)).collect();

@@ -5,10 +5,8 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use super::{
-    ClientKind, DriverSpec, Java, Librdkafka, Mode, ORDERS, PARTITIONS, Play, Process, Reset, install, poll,
-};
-use crate::clients::{Driver, Event};
+use super::{ClientKind, DriverSpec, Java, Librdkafka, Mode, ORDERS, PARTITIONS, Play, Process, Reset, poll};
+use crate::clients::{Driver, Event, install};
 use crate::log::TimedRecord;
 
 /// How many records each partition gets before a reset.
