@@ -1,5 +1,7 @@
 //! Days with a name and fixed steps. Unlike a seed, a case still has its events after the code has changed. The seed draws only the rest.
 
+mod sites;
+
 use crate::{
     applications::READERS,
     change::{At, Change, LONG, SHORT},
@@ -301,7 +303,7 @@ const FAILING: &[Case] = &[
 ];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
-    RARE.iter().chain(WORLD).chain(PARTIAL).chain(FAILING)
+    RARE.iter().chain(WORLD).chain(PARTIAL).chain(FAILING).chain(sites::ALL)
 }
 
 impl Case {

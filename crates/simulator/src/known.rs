@@ -25,6 +25,14 @@ pub(crate) enum Met {
 
 /// When a fault is fixed, delete its row and each call of [`avoids`] with its name. Its case then has to pass.
 pub(crate) const ALL: &[Known] = &[
+    known("one-instance-loses-the-standby", 0..2, Kind::CopyStalled),
+    known("abandoned-write-after-a-failback", 0..6, Kind::Duplicate),
+    known("two-instances-lose-the-active-cluster", 0..4, Kind::Unserved),
+    known("leader-loses-both-clusters", 0..4, Kind::Unserved),
+    known("site-of-the-active-cluster-is-deaf", 0..4, Kind::Duplicate),
+    known("peers-are-cut-after-a-failover", 0..8, Kind::Dead),
+    known("refuse-waits-for-a-transaction", 0..8, Kind::Unserved),
+    known("instance-keeps-its-clients", 0..2, Kind::Unserved),
     known("old-cluster-fails-after-a-switch", 0..500, Kind::Reread),
     known("failover-before-a-group-goes-back", 0..500, Kind::Duplicate),
     known("switch-points-fail-over-and-back", 0..500, Kind::Reread),

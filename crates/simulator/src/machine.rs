@@ -7,7 +7,7 @@ use crate::{
     log,
     sys::{self, blocking::Blocking},
 };
-use pointsman_testkit::rng::Rng;
+use pointsman_testkit::{rng::Rng, sites::Site};
 use std::{collections::BTreeMap, future::poll_fn, os::fd::RawFd, sync::Arc, task::Poll, time::Duration};
 use tokio::{
     runtime::{Builder, Runtime},
@@ -23,6 +23,8 @@ pub(crate) struct Machine {
     pub(crate) rng: Rng,
     /// The longest usual latency.
     latency: Duration,
+    /// While it is set, new tasks run on the clients' host of that site, each in a process of its own there.
+    pub(crate) site: Option<Site>,
 }
 
 struct Process {
@@ -43,7 +45,7 @@ pub(crate) type Task<T> = oneshot::Receiver<T>;
 
 impl Machine {
     pub(crate) fn new(rng: Rng, latency: Duration) -> Self {
-        Self { processes: BTreeMap::new(), rng, latency }
+        Self { processes: BTreeMap::new(), rng, latency, site: None }
     }
 
     /// Starts a task in a process, and the process if it does not run.
@@ -53,7 +55,8 @@ impl Machine {
         task: impl Future<Output = T> + Send + 'static,
     ) -> Task<T> {
         let ((result, receiver), task) = (oneshot::channel(), Box::pin(task));
-        let process = self.processes.entry(process.to_owned()).or_insert_with(Process::new);
+        let name = self.site.map_or_else(|| process.to_owned(), |site| format!("{process}@{site:?}"));
+        let process = self.processes.entry(name).or_insert_with(Process::new);
         process.runtime.spawn(async move { drop(result.send(task.await)) });
         receiver
     }
@@ -123,12 +126,18 @@ impl Machine {
         }
         let start = |process: &Process| process.due.max(process.frozen_until);
         let first = self.processes.iter_mut().min_by_key(|(_, process)| start(process));
+        let turn = first.as_ref().map_or(deadline, |(_, process)| start(process).min(deadline));
+        if let Some((arrival, _)) = sys::network::arrivals().filter(|(arrival, _)| *arrival <= turn) {
+            sys::advance_to(arrival);
+            sys::network::deliver_first();
+            return true;
+        }
         let Some((name, process)) = first.filter(|(_, process)| start(process) <= deadline) else {
             sys::advance_to(deadline);
             return false;
         };
         sys::advance_to(start(process));
-        sys::network::set_host(name);
+        sys::network::set_host(name.rsplit('@').next().unwrap_or(name));
         log::as_process(name, || process.take_turn());
         true
     }

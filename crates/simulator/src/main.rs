@@ -4,6 +4,7 @@
 //! read. [`sys`] and [`machine`] make the same seed give the same history.
 
 mod applications;
+mod balancer;
 mod cases;
 mod change;
 mod etcd;
@@ -21,6 +22,7 @@ mod play;
 mod requests;
 mod seed;
 mod setup;
+mod sites;
 mod stage;
 mod synchronous;
 mod sys;

@@ -199,6 +199,10 @@ impl Stage {
         self.begin(SWITCH, self.switch_body(chain, to))
     }
 
+    pub(crate) fn begin_forced_switch(&mut self, to: &str) -> Command {
+        self.begin(SWITCH, json!({ "to": to, "force": true }))
+    }
+
     /// Sends the command once, and ignores the answer.
     pub(crate) fn try_switch(&mut self, instance: usize, chain: usize, to: &str) {
         self.send(instance, SWITCH, Some(self.switch_body(chain, to)));

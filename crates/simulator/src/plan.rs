@@ -5,7 +5,7 @@ use crate::{
     change::{At, Change, LONG, SHORT},
     setup::{Setup, TOMBSTONES},
 };
-use pointsman_testkit::rng::Rng;
+use pointsman_testkit::{rng::Rng, sites::written::Written};
 use std::time::Duration;
 
 /// The longest [`Fault::Stall`]. It is too short to look like an outage.
@@ -79,6 +79,8 @@ pub(crate) enum Event {
     World(Change),
     /// A fault of which the judge is not told, and that it has to find.
     Plant(Plant),
+    /// Cuts between three sites, and their end.
+    Scene(Written),
     /// An episode of a fleet with peers.
     Partition {
         chain: usize,
@@ -170,6 +172,8 @@ impl Step {
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     if setup.is_lean() {
         return Vec::new();
+    } else if setup.sites.is_some() {
+        return crate::sites::draw_steps(setup, rng);
     }
     let mut steps = if setup.has_world { draw_world(setup, rng) } else { draw_steps(setup, rng) };
     if setup.has_standbys() && !setup.rebalance_delay.is_zero() {

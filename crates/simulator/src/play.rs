@@ -4,6 +4,7 @@ mod evidence;
 mod outages;
 mod partial;
 mod positions;
+mod sites;
 mod world;
 
 use crate::{
@@ -93,6 +94,9 @@ impl Play {
 
     /// Returns what `replication verify` objects to at the end. An error says why the day has not got there.
     pub(crate) fn run(&mut self, steps: &[Step]) -> Result<Option<String>, String> {
+        if let Some(sites) = self.stage.setup.sites {
+            return self.run_on_sites(sites, steps).and_then(|()| self.finish());
+        }
         (0..self.stage.setup.instances).for_each(|instance| self.stage.start_instance(instance));
         // The first probes need about this long.
         self.stage.machine.run_for(CHECK_INTERVAL + self.stage.setup.latency * 10);
@@ -157,6 +161,7 @@ impl Play {
             Event::Lose { chain, ending } => self.lose(chain, ending, step),
             Event::LoseStandby { chain } => self.lose_standby(chain, step),
             Event::Partition { chain } => self.partition(chain),
+            Event::Scene(scene) => self.play_scene(scene),
             Event::Outgrow { chain } => self.outgrow_standby(chain),
             Event::Return => self.bring_back(step),
             Event::Replicate => self.restart_with(|setup| setup.is_replicated = true),

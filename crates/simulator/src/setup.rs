@@ -1,10 +1,11 @@
 //! What a seed draws first: the clusters, the configuration of Pointsman, and the traffic.
 
+use crate::{sites::Sites, sys::BALANCER};
 use pointsman_testkit::{
     partitions::{INSTANCES, MEMBERS},
     rng::Rng,
 };
-use std::time::Duration;
+use std::{net::Ipv4Addr, time::Duration};
 
 /// The ports of each instance.
 const SLOTS: [u16; 3] = [9092, 9093, 9094];
@@ -49,6 +50,8 @@ const WORLD: u64 = 5_000_000;
 const JOURNAL: u64 = 6_000_000;
 /// The same on an asynchronous chain.
 const MANIFESTS: u64 = 7_000_000;
+/// Seeds from this one on have three [sites](crate::sites).
+const SITES: u64 = 8_000_000;
 /// Lean seeds of each kind have so many different starts.
 const STARTS: u64 = 4 * RICH_EVERY;
 /// The clusters of each chain. The second chain has the topics `b-*`.
@@ -96,6 +99,7 @@ pub(crate) struct Setup {
     pub(crate) rebalance_delay: Duration,
     pub(crate) latency: Duration,
     pub(crate) peers: Option<Peers>,
+    pub(crate) sites: Option<Sites>,
     /// The data planes serve without a permit, which the judges must notice.
     pub(crate) ignores_permit: bool,
 }
@@ -127,6 +131,8 @@ impl Setup {
             Self::draw_recommended(seed / 2, rng)
         } else if MIXED.contains(&seed) {
             Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
+        } else if seed >= SITES {
+            Self::draw_without_peers(REPLICATED, rng).draw_sites(seed, rng)
         } else if seed >= MANIFESTS {
             let usual = Self::draw_journal(seed - MANIFESTS, rng);
             Self { synchronous: None, is_lagging: usual.is_lean(), ..usual }
@@ -287,6 +293,7 @@ impl Setup {
             latency: Duration::from_micros([200, 2_000, 10_000][rng.below(3)]),
             rebalance_delay: Duration::ZERO,
             peers: None,
+            sites: None,
             synchronous: None,
             refuses_without_standby: false,
             ignores_permit: false,
@@ -378,7 +385,10 @@ impl Setup {
 
     /// The addresses that applications start with.
     pub(crate) fn bootstrap(&self) -> Vec<String> {
-        (0..self.instances).map(first_slot).collect()
+        match self.sites {
+            Some(_) => vec![format!("{BALANCER}:{}", SLOTS[0])],
+            None => (0..self.instances).map(first_slot).collect(),
+        }
     }
 
     /// The configuration file of an instance.
@@ -390,8 +400,8 @@ impl Setup {
                 .map(|of| format!(", peer_listen: {host}:9902, failsafe_timeout: {:?}", of.failsafe_timeout));
             let (peers, endpoints) =
                 (peers.unwrap_or_default(), Vec::from_iter((0..self.etcd_members()).map(etcd)));
-            let fleet =
-                format!("{{ instance: i{instance}, advertise: {host}, on_state_loss: fence{peers} }}");
+            let dealt = if self.sites.is_none() { format!(", advertise: {host}") } else { String::new() };
+            let fleet = format!("{{ instance: i{instance}{dealt}, on_state_loss: fence{peers} }}");
             format!("{{ etcd: {{ endpoints: {endpoints:?} }}, fleet: {fleet} }}")
         } else {
             format!("{{ file: {STATE_FILE} }}")
@@ -418,10 +428,11 @@ impl Setup {
         let hold = self.scaled(Duration::from_secs(2));
         let wait = if self.has_long_transactions { ", transaction_wait: 200ms" } else { "" };
         let rescue = if self.is_patient { ", unavailable_after: 20s" } else { "" };
+        let balanced = self.sites.map_or_else(String::new, |_| format!("\n    advertise: {BALANCER}"));
         let failback = if self.fails_back { "automatic" } else { "manual" };
         format!(
             "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-             listen: {host}:{first}-{last}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?}{wait}{rescue} }}\n{}",
+             listen: {host}:{first}-{last}{balanced}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?}{wait}{rescue} }}\n{}",
             self.routes()
         )
     }
@@ -470,8 +481,8 @@ pub(crate) fn start_of(seed: u64) -> u64 {
     lean.map_or(seed, |number| first + number % STARTS)
 }
 
-fn host(instance: usize) -> String {
-    format!("127.0.1.{}", instance + 1)
+pub(crate) fn host(instance: usize) -> Ipv4Addr {
+    Ipv4Addr::new(127, 0, 1, u8::try_from(instance + 1).expect("few instances"))
 }
 
 pub(crate) fn first_slot(instance: usize) -> String {

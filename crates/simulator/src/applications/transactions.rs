@@ -19,6 +19,7 @@ use pointsman_testkit::{
 use pointsman_wire::{Struct, Value, batch::TRANSACTIONAL, builder::restamp};
 use std::{
     collections::BTreeMap,
+    mem,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -35,12 +36,17 @@ const FETCH: Api = (1, 11);
 const FIND_COORDINATOR: Api = (10, 2);
 const INIT_PRODUCER_ID: Api = (22, 1);
 const ADD_PARTITIONS: Api = (24, 3);
+const ADD_OFFSETS: Api = (25, 3);
 const END_TXN: Api = (26, 3);
+const COMMIT_OFFSETS: Api = (28, 2);
+const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 const CONCURRENT_TRANSACTIONS: i16 = 51;
 const ID: &str = "payer";
 /// With the backoff that is `max.block.ms` of Java.
 const ATTEMPTS: usize = 300;
 const TIMEOUT_MS: u16 = 10_000;
+/// The default of the libraries. A transaction then outlasts most cuts between sites.
+const TIMEOUT_ON_SITES_MS: u16 = 60_000;
 const BACKOFF: Duration = Duration::from_millis(200);
 
 struct Client {
@@ -51,6 +57,13 @@ struct Client {
     connections: BTreeMap<usize, Connection>,
     loses_answer: Arc<AtomicBool>,
     is_slow: bool,
+    timeout_ms: u16,
+    /// Each transaction commits an offset for a group too.
+    sends_offsets: bool,
+    /// The last transaction was aborted on purpose, so the next one is not.
+    has_aborted: bool,
+    /// It has had an error after which librdkafka gives up its producer.
+    is_dead: bool,
     rng: Rng,
 }
 
@@ -62,7 +75,7 @@ impl Applications {
             is_idempotent: true,
             ..Writer::default()
         });
-        self.day().topics[topic.index].transaction_timeout = Duration::from_millis(TIMEOUT_MS.into());
+        self.day().topics[topic.index].transaction_timeout = Duration::from_millis(self.timeout_ms().into());
         let (mut client, mut pace, deliveries) =
             (self.raw_client(topic, 0, rng), self.pace.subscribe(), self.deliveries.clone());
         machine.spawn(WRITERS, async move {
@@ -70,8 +83,9 @@ impl Applications {
             for number in 0.. {
                 drop(pace.wait_for(|pace| *pace != Pace::Stopped).await);
                 let result = deliveries.track_future(client.transact(producer, number)).await;
+                let is_fatal = mem::take(&mut client.is_dead);
                 producer = result
-                    .inspect_err(|why| client.notes.writer(|writer| writer.errors.push(error(why, false))))
+                    .inspect_err(|why| client.notes.writer(|writer| writer.errors.push(error(why, is_fatal))))
                     .ok();
                 let is_burst = matches!(*pace.borrow(), Pace::BurstUntil(end) if sys::now() < end);
                 drop(timeout(client.rng.ms(0, if is_burst { 0 } else { 1_500 }), pace.changed()).await);
@@ -108,6 +122,10 @@ impl Applications {
         self.loses_answer.store(true, Relaxed);
     }
 
+    fn timeout_ms(&self) -> u16 {
+        if self.setup.sites.is_some() { TIMEOUT_ON_SITES_MS } else { TIMEOUT_MS }
+    }
+
     fn raw_client(&self, topic: &Topic, client: usize, rng: Rng) -> Client {
         let notes = Notes { day: self.day.clone(), topic: topic.index, client };
         Client {
@@ -117,7 +135,11 @@ impl Applications {
             addresses: self.setup.bootstrap(),
             connections: BTreeMap::new(),
             loses_answer: self.loses_answer.clone(),
-            is_slow: self.setup.has_long_transactions,
+            is_slow: self.setup.has_long_transactions || self.setup.sites.is_some(),
+            timeout_ms: self.timeout_ms(),
+            sends_offsets: self.setup.sites.is_some_and(|sites| sites.sends_offsets),
+            has_aborted: false,
+            is_dead: false,
             rng,
         }
     }
@@ -139,6 +161,9 @@ impl Client {
             .with("V3AndBelowProducerEpoch", producer.epoch)
             .with("V3AndBelowTopics", vec![topic]);
         self.call(ADD_PARTITIONS, &add).await?;
+        if self.sends_offsets {
+            self.send_offset(producer).await?;
+        }
         for partition in 0..self.partitions {
             self.produce(producer, partition, number).await?;
             if self.is_slow {
@@ -148,11 +173,9 @@ impl Client {
             }
         }
         producer.sequence += 1;
-        let end = Struct::new()
-            .with("TransactionalId", ID)
-            .with("ProducerId", producer.id)
-            .with("ProducerEpoch", producer.epoch);
-        if self.rng.chance(25) {
+        let end = request_of(producer);
+        self.has_aborted = self.rng.chance(25) && !self.has_aborted;
+        if self.has_aborted {
             return self.call(END_TXN, &end.with("Committed", false)).await.map(|_| producer);
         }
         self.set_outcome(Outcome::Unknown);
@@ -168,10 +191,20 @@ impl Client {
 
     async fn init(&mut self) -> Result<Stamp, String> {
         self.call(FIND_COORDINATOR, &Struct::new().with("Key", ID).with("KeyType", 1)).await?;
-        let request =
-            Struct::new().with("TransactionalId", ID).with("TransactionTimeoutMs", i32::from(TIMEOUT_MS));
+        let request = Struct::new()
+            .with("TransactionalId", ID)
+            .with("TransactionTimeoutMs", i32::from(self.timeout_ms));
         let answer = self.call(INIT_PRODUCER_ID, &request).await?;
         Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 })
+    }
+
+    /// It stays at the start of the first partition. What matters is that the coordinator of the group takes part.
+    async fn send_offset(&mut self, producer: Stamp) -> Result<Struct, String> {
+        let request = request_of(producer).with("GroupId", ID);
+        self.call(ADD_OFFSETS, &request).await?;
+        let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", 0);
+        let topic = Struct::new().with("Name", &*self.topic).with("Partitions", vec![partition]);
+        self.call(COMMIT_OFFSETS, &request.with("Topics", vec![topic])).await
     }
 
     /// The record counts as aborted until a commit is sent.
@@ -240,6 +273,7 @@ impl Client {
             match self.send(api, request).await.map(|answer| (error_code(&answer), answer)) {
                 Some((None, answer)) => return Ok(answer),
                 Some((Some(code), _)) if !codes::retriable(code) && code != CONCURRENT_TRANSACTIONS => {
+                    self.is_dead = code == OUT_OF_ORDER_SEQUENCE_NUMBER;
                     return Err(format!("API {}: error {code}", api.0));
                 }
                 _ => sleep(BACKOFF).await,
@@ -259,4 +293,11 @@ impl Client {
         tracing::debug!("API {key} of transactions at i{at}: error {:?}", answer.as_ref().map(error_code));
         answer.ok()
     }
+}
+
+fn request_of(producer: Stamp) -> Struct {
+    Struct::new()
+        .with("TransactionalId", ID)
+        .with("ProducerId", producer.id)
+        .with("ProducerEpoch", producer.epoch)
 }

@@ -78,7 +78,7 @@ impl Play {
         }
     }
 
-    fn mode(&self) -> Mode {
+    pub(super) fn mode(&self) -> Mode {
         let setup = &self.stage.setup;
         match (setup.is_replicated, setup.is_one_log) {
             (true, _) if setup.turns_replication_on => Mode::FirstCopy,

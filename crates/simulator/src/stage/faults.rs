@@ -1,12 +1,12 @@
 //! The actions of an episode on the simulated servers, and their repair.
 
 use super::{Stage, process};
-use crate::{
-    setup,
-    sys::{Failure, network},
-};
+use crate::{setup, sys::network};
 use pointsman_control::StartError;
-use pointsman_testkit::partitions::{Action, Link, MEMBERS, Node};
+use pointsman_testkit::{
+    partitions::{Action, Link, MEMBERS, Node},
+    sites::{self, Failure, Links, Site},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -25,9 +25,11 @@ impl Stage {
     pub(crate) fn act(&mut self, action: &Action, (chain, standby): (usize, &str)) -> Result<(), String> {
         self.remove_ended()?;
         match action {
-            Action::Drop(links) => self.faults.links.extend(links.iter().map(|link| (*link, Failure::Drops))),
+            Action::Drop(links) => {
+                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Silence)))
+            }
             Action::Reject(links) => {
-                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Rejects)));
+                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Reset)));
             }
             Action::Heal(links) => self.faults.links.retain(|link, _| !links.contains(link)),
             &Action::Pause(number) => self.machine.freeze(&process(number.into()), Duration::MAX),
@@ -64,6 +66,20 @@ impl Stage {
         std::mem::take(&mut self.faults).members.into_iter().for_each(|member| self.start_member(member));
         self.update_network();
         self.instances.keys().for_each(|instance| self.machine.freeze(&process(*instance), Duration::ZERO));
+    }
+
+    /// Gives the links between three sites this state.
+    pub(crate) fn set_links(&self, links: &Links) {
+        let host = |node| match node {
+            sites::Node::Clients(site) => format!("{site:?}"),
+            sites::Node::Instance(site) => process(site.number().into()),
+            sites::Node::Etcd(site) => Node::Etcd(site.number()).to_string(),
+            sites::Node::Cluster(site) => Node::Cluster(site.number()).to_string(),
+        };
+        network::set_failures(links.failures().map(|(from, to, failure)| (host(from), host(to), failure)));
+        self.etcd.set_quorum(
+            Site::ALL.into_iter().filter(|site| links.has_quorum(*site)).map(Site::number).collect(),
+        );
     }
 
     /// Starts an instance that does not run, as systemd does. Returns false if it is still shutting down.

@@ -1,11 +1,14 @@
 //! Sockets, epoll instances and eventfds in memory. They behave like non-blocking Unix sockets with edge-triggered epoll.
 
+mod balancers;
 mod links;
 
-pub(crate) use links::Failure;
+pub(crate) use balancers::{ANY_HOST, BALANCER};
 
+use balancers::Balancers;
 use libc::{EAGAIN, EBADF, ECONNREFUSED, ECONNRESET, ENOTCONN, EPIPE, c_int, epoll_event};
-use links::{Host, Links};
+use links::{Host, Links, Transit};
+use pointsman_testkit::sites::Failure;
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
@@ -28,6 +31,7 @@ pub(super) struct Descriptors {
     listeners: BTreeMap<SocketAddrV4, RawFd>,
     ports: u16,
     links: Links,
+    balancers: Balancers,
 }
 
 #[derive(Default)]
@@ -39,6 +43,10 @@ struct Entry {
     host: Host,
     /// The address to which it connects when a partition ends.
     dialing: Option<SocketAddrV4>,
+    /// The load balancer through which it has connected.
+    balancer: Option<Host>,
+    /// With a linger of zero, closing it discards what it has not delivered.
+    aborts: bool,
     /// The backlog of a listener, or the ready list of an epoll instance.
     queue: VecDeque<RawFd>,
     /// It is an eventfd that has been written to.
@@ -57,8 +65,11 @@ struct Stream {
     /// The other end was closed with unread input.
     is_reset: bool,
     peer_host: Host,
-    /// A partition hides all that the other end does.
-    is_held: bool,
+    transit: Transit,
+    /// What the other end has written, and has not arrived. It is empty while `transit` is `AtOnce`.
+    in_transit: Vec<u8>,
+    /// The other end is closed, so only its kernel still sends.
+    is_peer_closed: bool,
 }
 
 impl Descriptors {
@@ -83,8 +94,14 @@ impl Descriptors {
             return Ok(());
         }
         if let Some(stream) = &entry.stream {
-            if let Some(peer) = stream.sender.filter(|_| !stream.input.is_empty()) {
-                self.stream(peer)?.is_reset = true;
+            let (has_unread, aborts) = (!stream.input.is_empty(), entry.aborts);
+            if let Some(peer) = stream.sender.or(stream.receiver) {
+                let other = self.stream(peer)?;
+                other.is_peer_closed = true;
+                other.is_reset |= has_unread && other.receiver.is_some();
+                if has_unread || aborts {
+                    other.in_transit.clear();
+                }
             }
             self.shutdown(descriptor, libc::SHUT_RDWR)?;
         } else if entry.address.is_some() {
@@ -99,6 +116,11 @@ impl Descriptors {
         self.entries[index(descriptor)] = None;
         self.free.push(descriptor);
         Ok(())
+    }
+
+    /// Follows `SO_LINGER`.
+    pub(super) fn set_aborts(&mut self, socket: RawFd, aborts: bool) -> Result<()> {
+        self.entry(socket).map(|entry| entry.aborts = aborts)
     }
 
     pub(super) fn bind(&mut self, socket: RawFd, mut address: SocketAddrV4) -> Result<SocketAddrV4> {
@@ -117,11 +139,12 @@ impl Descriptors {
     }
 
     pub(super) fn connect(&mut self, socket: RawFd, to: SocketAddrV4) -> Result<()> {
+        let to = self.translate(socket, to)?;
         let (own, peer) = (self.entry(socket)?.host, *self.links.owners.get(&to).ok_or(ECONNREFUSED)?);
         match self.links.at_connect(own, peer) {
-            Some(Failure::Drops) => return self.entry(socket).map(|entry| entry.dialing = Some(to)),
-            Some(Failure::Rejects) => return Err(ECONNREFUSED),
-            None => {}
+            Some(Failure::Silence) => return self.entry(socket).map(|entry| entry.dialing = Some(to)),
+            Some(Failure::Reset) => return Err(ECONNREFUSED),
+            Some(Failure::Delay(_)) | None => {}
         }
         let listener = *self.listeners.get(&to).ok_or(ECONNREFUSED)?;
         let from = self.bind(socket, SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0))?;
@@ -157,9 +180,13 @@ impl Descriptors {
         let entry = self.entry(descriptor)?;
         if let Some(stream) = &entry.stream {
             let Some(receiver) = stream.receiver else {
-                return stream.is_held.then_some(bytes.len()).ok_or(EPIPE);
+                return (stream.transit != Transit::AtOnce).then_some(bytes.len()).ok_or(EPIPE);
             };
-            self.stream(receiver)?.input.extend_from_slice(bytes);
+            self.depart(receiver)?;
+            let other = self.stream(receiver)?;
+            let queue =
+                if other.transit == Transit::AtOnce { &mut other.input } else { &mut other.in_transit };
+            queue.extend_from_slice(bytes);
             self.wake(receiver)?;
         } else {
             entry.is_signalled = true;
@@ -172,7 +199,7 @@ impl Descriptors {
     pub(super) fn input(&mut self, socket: RawFd) -> Result<&mut Vec<u8>> {
         let stream = self.stream(socket)?;
         match stream.input.is_empty() {
-            _ if stream.is_held => Err(EAGAIN),
+            true if stream.transit != Transit::AtOnce => Err(EAGAIN),
             true if mem::take(&mut stream.is_reset) => Err(ECONNRESET),
             true if stream.sender.is_some() => Err(EAGAIN),
             _ => Ok(&mut stream.input),
@@ -181,6 +208,7 @@ impl Descriptors {
 
     pub(super) fn shutdown(&mut self, socket: RawFd, how: c_int) -> Result<()> {
         if let Some(receiver) = self.stream(socket)?.receiver.take_if(|_| how != libc::SHUT_RD) {
+            self.depart(receiver)?;
             self.stream(receiver)?.sender = None;
             self.wake(receiver)?;
         }
@@ -251,15 +279,17 @@ impl Stream {
             input: Vec::new(),
             is_reset: false,
             peer_host,
-            is_held: false,
+            transit: Transit::AtOnce,
+            in_transit: Vec::new(),
+            is_peer_closed: false,
         }
     }
 
     fn readiness(&self) -> c_int {
-        match (self.sender, self.receiver) {
-            _ if self.is_held => 0,
-            (None, None) => libc::EPOLLIN | libc::EPOLLRDHUP | libc::EPOLLHUP,
-            (None, Some(_)) => libc::EPOLLIN | libc::EPOLLRDHUP,
+        let has_ended = self.sender.is_none() && self.transit == Transit::AtOnce;
+        match self.receiver {
+            None if has_ended => libc::EPOLLIN | libc::EPOLLRDHUP | libc::EPOLLHUP,
+            Some(_) if has_ended => libc::EPOLLIN | libc::EPOLLRDHUP,
             _ if self.input.is_empty() => 0,
             _ => libc::EPOLLIN,
         }

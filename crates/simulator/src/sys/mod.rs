@@ -13,7 +13,7 @@ pub(crate) mod network;
 pub(crate) mod process;
 mod unix;
 
-pub(crate) use descriptors::Failure;
+pub(crate) use descriptors::{ANY_HOST, BALANCER};
 
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, epoll_event, size_t, ssize_t, timespec};
 use pointsman_testkit::rng::Rng;

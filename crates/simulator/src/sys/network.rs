@@ -4,18 +4,20 @@
 
 use super::{
     add_to_digest,
-    descriptors::{Descriptors, FIRST, Failure, Result},
+    descriptors::{Descriptors, FIRST, Result},
     is_simulated, narrow, unix,
 };
 use libc::{
     c_int, c_uint, c_ulong, c_void, epoll_event, iovec, pollfd, size_t, sockaddr, sockaddr_in, socklen_t,
     ssize_t, syscall,
 };
+use pointsman_testkit::{rng::Rng, sites::Failure};
 use std::{
-    net::SocketAddrV4,
+    net::{Ipv4Addr, SocketAddrV4},
     os::fd::RawFd,
     ptr, slice,
     sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
 };
 
 const ADDRESS_LENGTH: u32 = 16;
@@ -41,7 +43,32 @@ pub(crate) fn set_host(name: &str) {
 
 /// Replaces the list of failed directions, each with its sending and its receiving host.
 pub(crate) fn set_failures(failures: impl Iterator<Item = (String, String, Failure)>) {
-    memory().expect("only the network in memory has partitions").set_failures(failures);
+    with_partitions().set_failures(failures);
+}
+
+/// A socket that is closed during a silence delivers what it holds up to so long after that has ended. By default it does so at once.
+pub(crate) fn set_lingering(longest: Duration, rng: Rng) {
+    with_partitions().set_lingering(longest, rng);
+}
+
+/// The load balancer of a host gives new connections to these servers, in turn.
+pub(crate) fn set_servers(balancer: &str, servers: Vec<Ipv4Addr>) {
+    with_partitions().set_servers(balancer, servers);
+}
+
+/// The load balancer of a host closes its connections to a server.
+pub(crate) fn end_sessions(balancer: &str, server: Ipv4Addr) {
+    with_partitions().end_sessions(balancer, server);
+}
+
+/// When the first and the last bytes that are on their way arrive.
+pub(crate) fn arrivals() -> Option<(Duration, Duration)> {
+    memory()?.arrivals()
+}
+
+/// Lets the first of them arrive, if they are due.
+pub(crate) fn deliver_first() {
+    with_partitions().deliver_first();
 }
 
 /// Ends a connection in both directions.
@@ -85,6 +112,10 @@ pub(super) fn fail(code: c_int) -> c_int {
 
 fn memory() -> Option<MutexGuard<'static, Descriptors>> {
     MEMORY.get().map(|memory| memory.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+fn with_partitions() -> MutexGuard<'static, Descriptors> {
+    memory().expect("only the network in memory has partitions")
 }
 
 fn memory_of(descriptor: RawFd) -> Option<MutexGuard<'static, Descriptors>> {
@@ -189,10 +220,20 @@ unsafe extern "C" fn getpeername(socket: c_int, to: *mut sockaddr, length: *mut 
     status(address.map(|address| unsafe { write_address(address, to, length) }))
 }
 
-/// These sockets need none of TCP's options.
+/// Of TCP's options, only `SO_LINGER` has an effect.
 #[unsafe(no_mangle)]
-extern "C" fn setsockopt(_: c_int, _: c_int, _: c_int, _: *const c_void, _: socklen_t) -> c_int {
-    0
+unsafe extern "C" fn setsockopt(
+    socket: c_int,
+    level: c_int,
+    name: c_int,
+    value: *const c_void,
+    _: socklen_t,
+) -> c_int {
+    let is_linger = (level, name) == (libc::SOL_SOCKET, libc::SO_LINGER);
+    let Some(mut memory) = memory_of(socket).filter(|_| is_linger) else { return 0 };
+    // SAFETY: the caller passes the type of that option.
+    let linger = unsafe { value.cast::<libc::linger>().read_unaligned() };
+    status(memory.set_aborts(socket, linger.l_onoff != 0 && linger.l_linger == 0))
 }
 
 /// Every option is zero. That includes `SO_ERROR`, so a delayed refusal shows as a reset.

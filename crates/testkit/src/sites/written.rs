@@ -18,13 +18,15 @@ const HEAL: (Change, Duration) = (Change::Heal, Duration::from_secs(30));
 /// The instance in C loses the standby, and later the active cluster is destroyed.
 pub const ONE_LOSES_STANDBY: Written =
     &[cut(Nodes::of(&[Instance(C)]), STANDBY, 25), (Change::Destroy, Duration::from_secs(12)), HEAL];
+/// The instance in C loses the active cluster.
+pub const ONE_LOSES_ACTIVE: Written = &[cut(Nodes::of(&[Instance(C)]), ACTIVE, 30), HEAL];
 /// All instances lose the active cluster.
 pub const ALL_LOSE_ACTIVE: Written = &[cut(Nodes::INSTANCES, ACTIVE, 35), HEAL];
 /// The instances in B and C lose the active cluster.
-pub const TWO_LOSE_ACTIVE: Written = &[cut(Nodes::of(&[Instance(B), Instance(C)]), ACTIVE, 40), HEAL];
+pub const TWO_LOSE_ACTIVE: Written = &[cut(Nodes::of(&[Instance(B), Instance(C)]), ACTIVE, 32), HEAL];
 /// All instances lose the active cluster, and the one in A the standby too.
 pub const ONE_LOSES_BOTH: Written =
-    &[cut(Nodes::INSTANCES, ACTIVE, 0), cut(Nodes::of(&[Instance(A)]), STANDBY, 40), HEAL];
+    &[cut(Nodes::INSTANCES, ACTIVE, 0), cut(Nodes::of(&[Instance(A)]), STANDBY, 32), HEAL];
 /// No packet reaches the site of the active cluster, but its own packets arrive.
 pub const ACTIVE_SITE_IS_DEAF: Written = &[
     (
@@ -43,8 +45,9 @@ pub const ALL_LOSE_STANDBY: Written =
 pub const ALL_LOSE_ETCD: Written = &[cut(Nodes::INSTANCES, Nodes::ETCD, 35), HEAL];
 
 /// Each with its name.
-pub const ALL: [(&str, Written); 8] = [
+pub const ALL: [(&str, Written); 9] = [
     ("one-loses-standby", ONE_LOSES_STANDBY),
+    ("one-loses-active", ONE_LOSES_ACTIVE),
     ("all-lose-active", ALL_LOSE_ACTIVE),
     ("two-lose-active", TWO_LOSE_ACTIVE),
     ("one-loses-both", ONE_LOSES_BOTH),

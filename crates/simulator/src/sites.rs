@@ -1,0 +1,142 @@
+//! What a seed draws for a day on three sites.
+
+use crate::{
+    known,
+    plan::{Event, SWITCH, Step},
+    setup::{CHAINS, Setup, Synchronous},
+};
+use pointsman_testkit::{
+    rng::Rng,
+    sites::{self, Change, Links, Node, Scene, Site},
+};
+use std::time::Duration;
+
+/// What a set-up with three sites has beside its fleet.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sites {
+    /// Its instance starts first.
+    pub(crate) leader: Site,
+    /// Where the transactional producer is.
+    pub(crate) payer: Site,
+    /// Its transactions have a group's offset.
+    pub(crate) sends_offsets: bool,
+    /// The load balancers close the connections to an instance that is not ready.
+    pub(crate) balancers_end_sessions: bool,
+    /// The longest time after a silence at which a closed socket delivers what it holds.
+    pub(crate) lingering: Duration,
+}
+
+impl Sites {
+    /// Nothing is in the way of a case but its scene.
+    pub(crate) const PLAIN: Self = Self {
+        leader: Site::A,
+        payer: Site::C,
+        sends_offsets: false,
+        balancers_end_sessions: true,
+        lingering: Duration::ZERO,
+    };
+
+    fn draw(refuses_without_standby: bool, rng: &mut Rng) -> Self {
+        let [leader, payer] = [(); 2].map(|()| Site::ALL[rng.below(Site::ALL.len())]);
+        let lingering = Duration::from_secs([10, 60, 60, 60, 180][rng.below(5)]);
+        Self {
+            leader,
+            payer,
+            sends_offsets: rng.chance(60)
+                && !(refuses_without_standby && known::avoids("refuse-waits-for-a-transaction")),
+            balancers_end_sessions: rng.chance(80) || known::avoids("instance-keeps-its-clients"),
+            lingering: if known::avoids("abandoned-write-after-a-failback") {
+                Duration::ZERO
+            } else {
+                lingering
+            },
+        }
+    }
+}
+
+impl Setup {
+    /// Odd seeds are synchronous.
+    pub(crate) fn draw_sites(self, seed: u64, rng: &mut Rng) -> Self {
+        let is_synchronous = seed % 2 == 1;
+        let refuses_without_standby = is_synchronous && rng.chance(35);
+        Self {
+            synchronous: is_synchronous.then_some(Synchronous::Clean),
+            refuses_without_standby,
+            has_transactions: rng.chance(75),
+            ..self.on_sites(Sites::draw(refuses_without_standby, rng))
+        }
+    }
+
+    /// The same applications on three sites, with the file that `init --etcd` writes.
+    pub(crate) fn on_sites(self, sites: Sites) -> Self {
+        Self {
+            sites: Some(sites),
+            chains: vec![&CHAINS[0][..]],
+            is_patient: true,
+            is_long: false,
+            brokers: 1,
+            prefix: "",
+            fails_back: false,
+            has_large_records: false,
+            latency: self.latency.min(Duration::from_millis(2)),
+            ..self.with_peers(false)
+        }
+    }
+}
+
+/// One or two scenes. After each the operator may switch, which after a failover is the failback.
+pub(crate) fn draw_steps(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for _ in 0..1 + rng.below(2) {
+        let scene = loop {
+            let scene = sites::draw(rng);
+            if !known_faults(setup, &scene, !steps.is_empty()).into_iter().any(known::avoids) {
+                break scene;
+            }
+        };
+        steps.push(Step::of(Event::Scene(scene.leak())).pause(0));
+        if rng.chance(50) {
+            steps.push(Step::of(SWITCH).pause(21_000));
+        }
+    }
+    steps
+}
+
+/// The cases of the known faults that a scene can meet. `may_have_moved`: the chain can have moved before it.
+fn known_faults(setup: &Setup, scene: &Scene, mut may_have_moved: bool) -> Vec<&'static str> {
+    let (mut links, mut cases) = (Links::default(), Vec::new());
+    for (change, time) in scene {
+        match change {
+            Change::Cut(cut) => links.cut(*cut),
+            Change::Destroy => links = links.without(Node::Cluster(Site::A)),
+            Change::Heal => links = Links::default(),
+        }
+        if time.is_zero() {
+            continue;
+        }
+        let may_have_etcd = |site: &Site| {
+            Site::ALL
+                .iter()
+                .any(|member| links.may_reach(Node::Instance(*site), Node::Etcd(*member)) && *member != *site)
+                || links.has_etcd(*site)
+        };
+        let members = Vec::from_iter(Site::ALL.into_iter().filter(may_have_etcd));
+        let reaches = |site: Site, cluster| links.reaches(Node::Instance(site), Node::Cluster(cluster));
+        let differ_on =
+            |cluster| members.iter().any(|site| reaches(*site, cluster) != reaches(members[0], cluster));
+        let lacks_both = |site: &Site| !reaches(*site, Site::A) && !reaches(*site, Site::B);
+        let lacks_peer =
+            links.failures().any(|link| matches!(link, (Node::Instance(_), Node::Instance(_), _)));
+        let fails_over = links.majority(Site::A).is_empty();
+        may_have_moved |= fails_over;
+        let met = [
+            (differ_on(Site::B), "one-instance-loses-the-standby"),
+            (differ_on(Site::A), "two-instances-lose-the-active-cluster"),
+            (members.iter().any(lacks_both) && !members.iter().all(lacks_both), "leader-loses-both-clusters"),
+            (fails_over && members.len() < Site::ALL.len(), "site-of-the-active-cluster-is-deaf"),
+            (setup.has_transactions && may_have_moved && lacks_peer, "peers-are-cut-after-a-failover"),
+        ];
+        cases.extend(met.into_iter().filter(|(is_met, _)| *is_met).map(|(_, case)| case));
+    }
+    cases
+}
