@@ -54,6 +54,7 @@ impl Play<'_> {
         let refuses = self.options.keys.iter().any(|(_, value)| value.contains("without_standby: refuse"));
         self.applications.network = Some(Network::new(self.mode(), refuses, self.journal.clock.now()));
         self.history.seed = seed;
+        self.note_moves();
         Ok(())
     }
 
