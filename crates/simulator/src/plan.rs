@@ -172,8 +172,8 @@ impl Step {
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     if setup.is_lean() {
         return Vec::new();
-    } else if setup.sites.is_some() {
-        return crate::sites::draw_steps(setup, rng);
+    } else if let Some(sites) = setup.sites {
+        return crate::sites::draw_steps(setup, sites);
     }
     let mut steps = if setup.has_world { draw_world(setup, rng) } else { draw_steps(setup, rng) };
     if setup.has_standbys() && !setup.rebalance_delay.is_zero() {

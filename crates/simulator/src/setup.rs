@@ -132,7 +132,7 @@ impl Setup {
         } else if MIXED.contains(&seed) {
             Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
         } else if seed >= SITES {
-            Self::draw_without_peers(REPLICATED, rng).draw_sites(seed, rng)
+            Self::draw_without_peers(REPLICATED, rng).draw_sites(seed)
         } else if seed >= MANIFESTS {
             let usual = Self::draw_journal(seed - MANIFESTS, rng);
             Self { synchronous: None, is_lagging: usual.is_lean(), ..usual }

@@ -24,6 +24,8 @@ pub(crate) struct Sites {
     pub(crate) balancers_end_sessions: bool,
     /// The longest time after a silence at which a closed socket delivers what it holds.
     pub(crate) lingering: Duration,
+    /// The seed of its drawn scenes.
+    pub(crate) scenes: u64,
 }
 
 impl Sites {
@@ -34,12 +36,14 @@ impl Sites {
         sends_offsets: false,
         balancers_end_sessions: true,
         lingering: Duration::ZERO,
+        scenes: 0,
     };
 
     fn draw(refuses_without_standby: bool, rng: &mut Rng) -> Self {
         let [leader, payer] = [(); 2].map(|()| Site::ALL[rng.below(Site::ALL.len())]);
         let lingering = Duration::from_secs([10, 60, 60, 60, 180][rng.below(5)]);
         Self {
+            scenes: rng.bits(),
             leader,
             payer,
             sends_offsets: rng.chance(60)
@@ -55,14 +59,14 @@ impl Sites {
 }
 
 impl Setup {
-    /// Odd seeds are synchronous.
-    pub(crate) fn draw_sites(self, seed: u64, rng: &mut Rng) -> Self {
-        let is_synchronous = seed % 2 == 1;
+    /// Two of three seeds are synchronous. With a generator of its own, a seed keeps its sites and scenes when other draws change.
+    pub(crate) fn draw_sites(self, seed: u64) -> Self {
+        let (is_synchronous, rng) = (!seed.is_multiple_of(3), &mut Rng::new(seed.reverse_bits()));
         let refuses_without_standby = is_synchronous && rng.chance(35);
         Self {
             synchronous: is_synchronous.then_some(Synchronous::Clean),
             refuses_without_standby,
-            has_transactions: rng.chance(75),
+            has_transactions: rng.chance(85),
             ..self.on_sites(Sites::draw(refuses_without_standby, rng))
         }
     }
@@ -85,8 +89,8 @@ impl Setup {
 }
 
 /// One or two scenes. After each the operator may switch, which after a failover is the failback.
-pub(crate) fn draw_steps(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
-    let mut steps = Vec::new();
+pub(crate) fn draw_steps(setup: &Setup, sites: Sites) -> Vec<Step> {
+    let (mut steps, rng) = (Vec::new(), &mut Rng::new(sites.scenes));
     for _ in 0..1 + rng.below(2) {
         let scene = loop {
             let scene = sites::draw(rng);

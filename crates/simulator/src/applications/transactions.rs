@@ -166,7 +166,10 @@ impl Client {
         }
         for partition in 0..self.partitions {
             self.produce(producer, partition, number).await?;
-            if self.is_slow {
+            if self.sends_offsets && partition + 1 == self.partitions {
+                // A processor commits right after its last output.
+                break;
+            } else if self.is_slow {
                 sleep(self.rng.ms(300, 800)).await;
             } else if self.rng.chance(40) {
                 sleep(self.rng.ms(0, 200)).await;

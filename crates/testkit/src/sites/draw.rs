@@ -14,7 +14,7 @@ pub fn draw(rng: &mut Rng) -> Scene {
         }
     }
     // Most last until the promises for stable links can be judged.
-    let (shortest, longest) = if rng.chance(70) { (30_000, 40_000) } else { (2_000, 20_000) };
+    let (shortest, longest) = if rng.chance(80) { (30_000, 40_000) } else { (2_000, 20_000) };
     scene.extend(draw_round(rng, shortest, longest));
     if rng.chance(20) {
         scene.push((Change::Destroy, rng.ms(5_000, 30_000)));
@@ -52,17 +52,20 @@ fn draw_sides(rng: &mut Rng) -> Vec<(Nodes, Nodes)> {
     let next = Site::ALL[(usize::from(site.number()) + 1) % Site::ALL.len()];
     let [active, standby] = [Site::A, Site::B].map(|site| Nodes::of(&[Node::Cluster(site)]));
     let all = Nodes::of(&[]).others();
-    match rng.below(20) {
+    let instance = Nodes::of(&[Node::Instance(site)]);
+    let cluster = if rng.chance(60) { active } else { standby };
+    match rng.below(24) {
         0..3 => vec![(Nodes::site(Site::A), Nodes::site(Site::A).others())],
         3 | 4 => vec![(Nodes::site(site), Nodes::site(site).others())],
         5 => vec![(Nodes::site(site), Nodes::site(next))],
-        6 | 7 => vec![(Nodes::INSTANCES, if rng.chance(50) { active } else { standby })],
-        8..11 => vec![(some_of(Nodes::INSTANCES, rng), if rng.chance(50) { active } else { standby })],
-        11..14 => vec![(some_of(Nodes::INSTANCES, rng), active), (some_of(Nodes::INSTANCES, rng), standby)],
-        14 | 15 => vec![(Nodes::of(&[Node::Instance(site)]), some_of(Nodes::INSTANCES, rng))],
-        16 => vec![(some_of(Nodes::INSTANCES, rng), some_of(Nodes::ETCD, rng))],
-        17 => vec![(Nodes::ETCD, some_of(Nodes::ETCD, rng))],
-        18 => vec![(Nodes::of(&[Node::Clients(site)]), some_of(Nodes::INSTANCES, rng))],
+        6..9 => vec![(Nodes::INSTANCES, cluster)],
+        9..13 => vec![(some_of(Nodes::INSTANCES, rng), cluster)],
+        13..17 => vec![(some_of(Nodes::INSTANCES, rng), active), (instance, standby)],
+        17 => vec![(some_of(Nodes::INSTANCES, rng), active), (some_of(Nodes::INSTANCES, rng), standby)],
+        18 | 19 => vec![(instance, some_of(Nodes::INSTANCES, rng))],
+        20 => vec![(some_of(Nodes::INSTANCES, rng), some_of(Nodes::ETCD, rng))],
+        21 => vec![(Nodes::ETCD, some_of(Nodes::ETCD, rng))],
+        22 => vec![(Nodes::of(&[Node::Clients(site)]), some_of(Nodes::INSTANCES, rng))],
         _ => vec![(some_of(all, rng), some_of(all, rng))],
     }
 }
