@@ -75,6 +75,8 @@ pub enum Kind {
     ShortOfEnd,
     /// A reader lacks a record that was not copied when its cluster was lost for good.
     Lost,
+    /// A reader lacks a record that a move without a copy has left behind, or has made it skip.
+    Stranded,
     /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`], unless the newer one follows again.
     Late,
     /// A reader of a table ran when a cluster was lost, and never got the last value of a key from before that.
@@ -130,6 +132,7 @@ impl Kind {
             Self::StartMoved => (Class::Fault, "starts of logs that moved without a cause"),
             Self::ShortOfEnd => (Class::Fault, "ends of logs that a reader cannot reach"),
             Self::Lost => (Class::NeedsCopy, "uncopied records lost with their cluster"),
+            Self::Stranded => (Class::NeedsCopy, "records left unread at a move"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),
             Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),
             Self::Waited => (Class::NeedsCopy, "readers that got no record during an outage"),

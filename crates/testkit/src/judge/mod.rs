@@ -6,6 +6,7 @@
 mod custody;
 mod ends;
 mod finding;
+mod foreign;
 mod outage;
 mod partition;
 pub mod promises;
@@ -58,6 +59,8 @@ pub struct Topic {
     pub incidents: Vec<Incident>,
     /// With replication: what the brokers held, at least at each loss. In the order of time.
     pub copies: Vec<Copied>,
+    /// Where Pointsman makes no copy: the records of the cluster that serves at the end, if they were read.
+    pub on_last_cluster: Option<HashSet<String>>,
     /// What became of its records on the brokers.
     pub custody: Custody,
     /// On three sites: what Pointsman has said of its copy, at least before a cluster was destroyed. In the order of time.
@@ -265,6 +268,7 @@ impl<'a> Evidence<'a> {
     /// `effect`: the one that would allow this client an error.
     fn kind_of(&self, error: &Error, effect: Effect) -> Kind {
         match error.is_fatal {
+            _ if self.allows_any_error(error.at) => Kind::ApplicationError,
             true => Kind::Dead,
             false if self.allows_error(effect, error.at) => Kind::ApplicationError,
             false => Kind::UnexpectedError,

@@ -200,6 +200,7 @@ impl<'a> Replay<'a> {
                 && self.evidence.allowed_duplicates(writer, write, read.at) > 0
                 && is_replayed()
         };
+        let is_late = is_late || self.evidence.may_trail(self.reader, write, read.at);
         if is_late || is_truncated || is_second || is_resent() || self.may_be_stranded(write) {
             Kind::Late
         } else if !writer.is_idempotent && self.evidence.allows(Effect::Retried, &write.flight(read.at)) {
@@ -243,6 +244,10 @@ impl<'a> Replay<'a> {
             |write: &&Write| write.partition < self.reader.partitions && write.acknowledged() >= since;
         for write in unread.into_iter().filter(is_needed) {
             if self.has_expired(writer, write) {
+                continue;
+            }
+            if write.acknowledged().is_some() && self.evidence.may_miss(self.reader, write) {
+                self.verdict.add(Kind::Stranded, || write.id.clone());
                 continue;
             }
             let is_part = write.transaction.is_some_and(|number| begun.contains(&number));

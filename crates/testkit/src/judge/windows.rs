@@ -76,7 +76,7 @@ impl Evidence<'_> {
             .outages
             .iter()
             .map(|outage| outage.new_offsets(write, at))
-            .fold(resends, usize::saturating_add);
+            .fold(resends.saturating_add(self.foreign_offsets(write, at)), usize::saturating_add);
         // An election can truncate each instance of the record.
         further.saturating_add(1).saturating_mul(truncations + 1) - 1
     }
@@ -111,6 +111,9 @@ impl Evidence<'_> {
         {
             return true;
         }
+        if self.is_untranslated(reader, again.at) {
+            return true;
+        }
         let Some(group) = reader.group else { return false };
         // Without a list of commits, the group has had an interval for one.
         let (committed, unsure) = match &reader.commits {
@@ -135,6 +138,7 @@ impl Evidence<'_> {
                     Effect::OutageAgain => self.outages.iter().any(|outage| {
                         outage.time.start <= earlier.at && incident.meets(&outage.time, Duration::ZERO)
                     }),
+                    Effect::SinceCheckpoint => true,
                     Effect::Rewound => reader.rewound.is_some(),
                     _ => false,
                 })

@@ -57,6 +57,8 @@ pub enum Event {
     Migration,
     /// A group's offsets are reset.
     Reset,
+    /// A member of a group stops or joins.
+    Rebalance,
     /// Replication is turned on for logs that lie on several clusters.
     Replication,
     /// An instance with peers restarts, dies, or is paused or cut off.
@@ -182,6 +184,22 @@ pub enum Effect {
     OpenTransaction,
     /// Readers wait until the lost cluster returns.
     History,
+    /// A reader that starts at the end skips records from before the end of the event's window.
+    LatestSkips,
+    /// Readers lack the older records that MirrorMaker has not copied.
+    Unmirrored,
+    /// An older record comes once more, as MirrorMaker's copy.
+    SinceCheckpoint,
+    /// That copy comes after newer records.
+    LateCopies,
+    /// Running readers skip any record, and get any again. The logs stay whole.
+    Untranslated,
+    /// A record in flight is written any number of times.
+    AnyAgain,
+    /// Records in flight change places, also with idempotence.
+    Overtaken,
+    /// Clients get any error from then on, also a fatal one.
+    AnyError,
     /// Words for a mode or a client that only a drill of its own judges. They excuse nothing here.
     Other(&'static str),
 }

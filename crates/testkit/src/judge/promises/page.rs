@@ -103,6 +103,7 @@ impl Event {
             Self::HomeChain => "the [home chain](mesh.md) of a group loses or regains a cluster",
             Self::Migration => "a topic is migrated",
             Self::Reset => "offsets are reset",
+            Self::Rebalance => "a member of a group stops or joins",
             Self::Replication => "replication begins after switches",
             Self::Instance => "an instance stops",
             Self::LoneInstance => "an instance without peers stops",
@@ -181,6 +182,14 @@ impl Effect {
             Self::DirectLate => "its records on a formerly active cluster come once it stops writing there",
             Self::SynchronousPause(seconds) => return format!("{seconds} s with `synchronous`"),
             Self::ReadersWait => "its length for consumers",
+            Self::LatestSkips => "`latest` can skip",
+            Self::Unmirrored => "uncopied records",
+            Self::SinceCheckpoint => "reads since the checkpoint",
+            Self::LateCopies => "late copies",
+            Self::Untranslated => "anything: offsets are not translated",
+            Self::AnyAgain => "anything",
+            Self::Overtaken => "batches in flight",
+            Self::AnyError => "any",
             Self::Released(words) | Self::Other(words) => words,
         }
         .to_owned()

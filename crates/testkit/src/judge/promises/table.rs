@@ -59,7 +59,7 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { modes: &[Synchronous, Asynchronous, FirstCopy, OneLog], ..SWITCH },
     Promise {
         modes: &[SwitchPoint],
-        lost: &[Stranded, Other("`latest` can skip"), OtherEnds],
+        lost: &[Stranded, LatestSkips, OtherEnds],
         repeated: &[RESENT_AFTER_FAULT, Uncommitted],
         reordered: &[Other("reads until the member rejoins")],
         errors: &[ConsumerError],
@@ -70,8 +70,8 @@ pub(super) const ROWS: &[Promise] = &[
     Promise {
         modes: &[MirrorMaker],
         lost: &[Other("up to 5 offsets of a partition may be uncopied"), OtherEnds],
-        repeated: &[Other("reads since the checkpoint")],
-        reordered: &[Other("late copies")],
+        repeated: &[SinceCheckpoint],
+        reordered: &[LateCopies],
         errors: &[ConsumerError],
         ..SWITCH
     },
@@ -130,9 +130,9 @@ pub(super) const ROWS: &[Promise] = &[
     },
     Promise {
         modes: &[MirrorMaker],
-        lost: &[Other("uncopied records"), OtherEnds],
-        repeated: &[Resent, Other("reads since the checkpoint")],
-        reordered: &[Other("late copies"), Retried],
+        lost: &[Unmirrored, OtherEnds],
+        repeated: &[Resent, SinceCheckpoint],
+        reordered: &[LateCopies, Retried],
         ..FAILOVER
     },
     PASSTHROUGH,
@@ -168,6 +168,7 @@ pub(super) const ROWS: &[Promise] = &[
         paused: &[Pause(2)],
         ..NOTHING
     },
+    Promise { event: Event::Rebalance, repeated: &[Uncommitted], paused: &[Lasts, Session], ..NOTHING },
     Promise { event: Event::Instance, ..RECONNECT },
     Promise { event: Event::LoneInstance, errors: &[Abort, ConsumerError, ProducerError], ..RECONNECT },
     Promise { event: Event::Etcd, ..RECONNECT },
@@ -216,9 +217,9 @@ pub(super) const ROWS: &[Promise] = &[
 const PASSTHROUGH: Promise = Promise {
     event: Event::Failover,
     modes: &[Passthrough],
-    lost: &[Other("anything: offsets are not translated"), OtherEnds],
-    repeated: &[Other("anything")],
-    reordered: &[Other("batches in flight")],
-    errors: &[Other("any")],
+    lost: &[Untranslated, OtherEnds],
+    repeated: &[AnyAgain],
+    reordered: &[Overtaken],
+    errors: &[AnyError],
     paused: &[Pause(8), Session],
 };
