@@ -18,6 +18,7 @@ mod network;
 pub mod one_log;
 mod options;
 pub mod outages;
+mod outputs;
 pub mod peers;
 mod proxy;
 mod readers;
@@ -29,6 +30,7 @@ mod summary;
 mod table;
 mod tcp_switch;
 pub mod traffic;
+mod trial;
 pub mod upgrade;
 
 pub use options::{Fault, Options, USAGE, Via};

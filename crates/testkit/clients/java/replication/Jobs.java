@@ -125,6 +125,7 @@ public final class Jobs {
     private static JsonNode describe(int partition, long offset, long timestamp, byte[] key, byte[] value, Headers headers) {
         var id = headers.lastHeader("id");
         return Lines.JSON.createObjectNode().put("partition", partition).put("offset", offset).put("timestamp", timestamp)
+                .put("at", System.currentTimeMillis() * 1_000_000)
                 .put("key", text(key)).put("value", text(value)).put("header", id == null ? null : text(id.value()));
     }
 

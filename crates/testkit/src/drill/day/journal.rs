@@ -10,7 +10,7 @@ use crate::process::wait_for;
 
 /// The start of the day on the drivers' clock.
 #[derive(Clone, Copy)]
-pub(super) struct Clock(u64);
+pub(in crate::drill) struct Clock(u64);
 
 pub(super) struct Journal {
     pub(super) clock: Clock,
@@ -19,11 +19,15 @@ pub(super) struct Journal {
 }
 
 impl Clock {
-    pub(super) fn at(self, stamp: u64) -> Duration {
+    pub(in crate::drill) fn since(start: u64) -> Self {
+        Self(start)
+    }
+
+    pub(in crate::drill) fn at(self, stamp: u64) -> Duration {
         Duration::from_nanos(stamp.saturating_sub(self.0))
     }
 
-    pub(super) fn now(self) -> Duration {
+    pub(in crate::drill) fn now(self) -> Duration {
         self.at(now_ns())
     }
 }

@@ -14,13 +14,13 @@ mod plan;
 mod play;
 mod readiness;
 mod recommended;
-mod records;
+pub(super) mod records;
 mod report;
 mod setup;
 mod sites;
 mod stage;
 
-pub(super) use journal::poll;
+pub(super) use journal::{Clock, poll};
 pub(super) use options::list;
 pub use options::{Options, USAGE};
 pub(super) use setup::Setup;

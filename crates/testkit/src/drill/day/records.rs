@@ -16,7 +16,7 @@ const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
 
 /// What the producers of a topic write.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Content {
+pub(in crate::drill) enum Content {
     Keyed,
     Transactions,
     Table,
@@ -24,7 +24,12 @@ pub(super) enum Content {
     Attempts,
 }
 
-pub(super) fn writes(spec: &DriverSpec, content: Content, events: &[Event], clock: Clock) -> Vec<Write> {
+pub(in crate::drill) fn writes(
+    spec: &DriverSpec,
+    content: Content,
+    events: &[Event],
+    clock: Clock,
+) -> Vec<Write> {
     if content == Content::Attempts {
         return attempts(spec, events, clock);
     }
@@ -97,7 +102,7 @@ fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome, Dura
     known
 }
 
-pub(super) fn reads(events: &[Event], clock: Clock) -> Vec<Read> {
+pub(in crate::drill) fn reads(events: &[Event], clock: Clock) -> Vec<Read> {
     let read = |event: &Event| match event {
         Event::Rec { t, p, o, v } => {
             Some(Read { at: clock.at(*t), id: v.clone(), partition: *p, offset: *o, epoch: 0 })
@@ -107,7 +112,7 @@ pub(super) fn reads(events: &[Event], clock: Clock) -> Vec<Read> {
     events.iter().filter_map(read).collect()
 }
 
-pub(super) fn errors(content: Content, events: &[Event], clock: Clock) -> Vec<Error> {
+pub(in crate::drill) fn errors(content: Content, events: &[Event], clock: Clock) -> Vec<Error> {
     let error = |event: &Event| match event {
         Event::Err { t, fatal, msg } => {
             Some(Error { at: clock.at(*t), is_fatal: *fatal, message: msg.clone() })

@@ -7,13 +7,15 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use super::judge;
 use super::stage::{Application, INPUT, LIMIT, RATE, Stage};
 use crate::cache;
 use crate::clients::Program;
 use crate::clients::connect::{Worker, create_internal_topics, plugins};
+use crate::drill::outputs;
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::{EXACT, Trial};
 use crate::kafka::Kafka;
+use crate::log::LogRecord;
 use crate::process::wait_for;
 
 /// The group of each worker, and whether it is exactly-once.
@@ -84,11 +86,12 @@ impl Pipeline {
             .collect()
     }
 
-    /// The partition and the value of each line `<partition> <offset> <value>` of the sink.
-    fn collected(&self) -> Vec<(u32, String)> {
+    /// The lines `<partition> <offset> <value>` of the sink.
+    fn collected(&self) -> Vec<LogRecord> {
         let record = |line: &str| {
             let mut words = line.split(' ');
-            Some((words.next()?.parse().ok()?, words.nth(1)?.to_owned()))
+            let (partition, offset) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+            Some(LogRecord { partition, offset, value: words.next()?.to_owned() })
         };
         fs::read_to_string(&self.file).unwrap_or_default().lines().filter_map(record).collect()
     }
@@ -103,11 +106,11 @@ impl Application for Pipeline {
         Ok(self.collected().len())
     }
 
-    fn finish(self: Box<Self>, stage: &Stage, acknowledged: &[String]) -> Result<Vec<Figure>, String> {
+    fn finish(self: Box<Self>, stage: &Stage, mut trial: Trial) -> Result<Vec<Figure>, String> {
         let (name, topic, limit) = (self.group, source(self.group), stage.options.observe);
         // A sink that does not catch up is a result, which the verdict names.
         let _ = wait_for(limit, || {
-            judge::missing(acknowledged, &judge::values(&self.collected())).pop().map_or(Ok(()), Err)
+            trial.check_read(&Vec::from_iter(self.collected().iter().map(|record| &*record.value)))
         });
         let wanted = stage.committed(&topic)?.len() + RATE as usize;
         let continued = wait_for(limit, || match stage.committed(&topic)?.len() {
@@ -117,25 +120,13 @@ impl Application for Pipeline {
             _ => Ok(()),
         });
         let stopped: Vec<String> = self.stopped_tasks().into_iter().chain(continued.err()).collect();
-        let (written, collected) = (stage.committed(&topic)?, self.collected());
-        let written: Vec<&str> = written.iter().map(String::as_str).collect();
-        Ok(vec![
-            Figure::none_of(
-                "connect: records of the source missing or repeated",
-                name,
-                &judge::miscounted_source("connect", &written),
-            ),
-            Figure::none_of(
-                "connect: records of the sink missing or repeated",
-                name,
-                &judge::inexact(acknowledged, &judge::values(&collected)),
-            ),
-            Figure::none_of(
-                "connect: records of the sink out of order",
-                name,
-                &judge::out_of_order(&collected),
-            ),
-            Figure::none_of("connect: tasks that failed or stand still", name, &stopped),
-        ])
+        let mut source = trial.clone();
+        source.topic.writers.clear();
+        let mut figures =
+            outputs::of_counter(source, &stage.committed(&topic)?).figures("connect's source", name);
+        trial.add_log("the sink", self.collected());
+        figures.extend(trial.judge(EXACT).figures("connect's sink", name));
+        figures.push(Figure::none_of("connect: tasks that failed or stand still", name, &stopped));
+        Ok(figures)
     }
 }

@@ -4,7 +4,6 @@
 //! moves.
 
 mod connect;
-pub(super) mod judge;
 mod moves;
 mod options;
 mod readers;

@@ -3,12 +3,13 @@
 //! One producer writes during the planned moves. The applications that must be exact are judged when it has ended. A second producer writes
 //! during the failover, which may repeat records.
 
-use super::judge;
 use super::options::Part;
 use super::stage::{Application, INPUT, LIMIT, PARTITIONS, RATE, Stage};
 use crate::clients::{Driver, Program};
 use crate::drill::traffic::table::{self, Figure};
+use crate::drill::trial::{EXACT, Trial};
 use crate::history::of_events;
+use crate::judge::promises::{Event, Mode};
 use crate::process::wait_for;
 
 /// Starts the applications of a part.
@@ -21,10 +22,10 @@ struct Running {
     stall: Option<String>,
 }
 
-#[derive(Default)]
 struct Round {
     running: Vec<Running>,
-    acknowledged: Vec<String>,
+    /// The moves, and the producers that have ended.
+    trial: Trial,
     figures: Vec<Figure>,
 }
 
@@ -35,7 +36,7 @@ pub(super) fn play(
 ) -> Result<Vec<Figure>, String> {
     stage.create_topic(INPUT, PARTITIONS, &[])?;
     let _pointsman = stage.pointsman("one-log-moves.log", true)?;
-    let mut round = Round::default();
+    let mut round = Round { running: Vec::new(), trial: Trial::new(Mode::OneLog), figures: Vec::new() };
     for (part, program) in parts {
         match start(stage, *part, program) {
             Ok(all) => round.running.extend(all.into_iter().map(|application| Running {
@@ -62,7 +63,7 @@ impl Round {
         let producer = stage.producer("planned", INPUT)?;
         self.wait_progress(stage, &producer, "at the start")?;
         for number in 0..stage.options.moves {
-            stage.switch(number)?;
+            self.switch(stage, number)?;
             self.wait_progress(stage, &producer, &format!("after move {number}"))?;
         }
         self.end_producer(producer);
@@ -72,22 +73,31 @@ impl Round {
     fn failover(&mut self, stage: &mut Stage) -> Result<(), String> {
         let producer = stage.producer("failover", INPUT)?;
         if !stage.options.moves.is_multiple_of(2) {
-            stage.switch(stage.options.moves)?;
+            self.switch(stage, stage.options.moves)?;
         }
         self.wait_progress(stage, &producer, "before the failover")?;
         self.set_frozen(true);
         stage.wait_written(&producer)?;
         eprintln!("the primary is killed");
+        let killed = self.trial.now();
         stage.bench.primary.kill(&[0]);
         self.set_frozen(false);
         self.wait_progress(stage, &producer, "after the failover")?;
+        self.trial.note_failover(killed);
         self.wait_newest(stage, &producer);
         eprintln!("the primary returns");
+        let restarted = self.trial.now();
         stage.bench.primary.restart(&[0])?;
         stage.bench.primary.wait_ready()?;
         self.wait_progress(stage, &producer, "after the primary's return")?;
+        self.trial.note_return(restarted, true);
         self.end_producer(producer);
         Ok(())
+    }
+
+    fn switch(&mut self, stage: &Stage, number: usize) -> Result<(), String> {
+        let begun = self.trial.now();
+        stage.switch(number).map(|()| self.trial.note(Event::Switch, begun))
     }
 
     fn set_frozen(&mut self, is_frozen: bool) {
@@ -130,21 +140,20 @@ impl Round {
 
     fn end_producer(&mut self, producer: Driver) {
         let name = producer.client().to_owned();
-        let events = producer.finish(LIMIT);
-        self.acknowledged.extend(of_events(&name, &events, &[]).acks.into_iter().map(|ack| ack.value));
-        self.figures.push(Figure::none_of("producer: application errors", &name, &judge::errors(&events)));
+        self.trial.add_producer(&name, true, &producer.finish(LIMIT));
+        self.figures.extend(self.trial.judge(EXACT).figures("producer", &name));
     }
 
     fn finish(&mut self, stage: &Stage, is_due: fn(Part) -> bool) {
         for Running { part, application, stall } in
             self.running.extract_if(.., |running| is_due(running.part))
         {
-            let (name, count) = (application.name(), self.acknowledged.len());
+            let (name, count) = (application.name(), self.trial.acknowledged());
             let failover = if part.has_failover() { " and a failover" } else { "" };
             let line = format!("{}: continues over {} moves{failover}", part.name(), stage.options.moves);
             let measured = stall.clone().unwrap_or_else(|| format!("yes, with an input of {count} records"));
             self.figures.push(Figure::new((&line, "yes"), name, &measured, stall.is_none()));
-            let judged = application.finish(stage, &self.acknowledged);
+            let judged = application.finish(stage, self.trial.clone());
             let judged = judged.unwrap_or_else(|why| vec![Figure::failure(part.name(), name, &why)]);
             eprintln!(
                 "{} {name}: {}",

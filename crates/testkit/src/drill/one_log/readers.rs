@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::judge;
-use super::stage::{Application, LIMIT, RATE, Stage};
+use super::stage::{Application, LIMIT, RATE, Stage, progress};
 use crate::clients::{Driver, DriverSpec, Event, Program, java};
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::{EXACT, Trial, consumed};
+use crate::judge::Kind;
 use crate::kafka::VERSION;
 use crate::kafka::install::LINES;
 use crate::process::{java_files, run_dir, wait_for};
@@ -47,37 +48,25 @@ pub(super) fn spark(stage: &Stage, program: &Program) -> Result<Vec<Box<dyn Appl
 
 impl Application for Slow {
     fn progress(&self) -> Result<usize, String> {
-        self.0.look(judge::progress)
+        self.0.look(progress)
     }
 
-    fn finish(self: Box<Self>, stage: &Stage, acknowledged: &[String]) -> Result<Vec<Figure>, String> {
-        let mut events = self.0.finish(LIMIT);
-        let first = judge::records(&events);
-        let unread = judge::missing(acknowledged, &judge::values(&first)).len();
+    fn finish(self: Box<Self>, stage: &Stage, mut trial: Trial) -> Result<Vec<Figure>, String> {
+        let first = self.0.finish(LIMIT);
+        let unread = trial.unread(&consumed(&first)).len();
         let second = stage.java(&DriverSpec { group: SLOW.to_owned(), ..stage.spec("slow-successor") })?;
-        events.extend(catch_up(stage, second, &first, acknowledged));
-        let records = judge::records(&events);
-        Ok(vec![
-            Figure::new(
-                ("slow: unread records after the last move", "some"),
-                "",
-                &unread.to_string(),
-                unread > 0,
-            ),
-            Figure::none_of(
-                "slow: records missing or repeated",
-                "",
-                &judge::inexact(acknowledged, &judge::values(&records)),
-            ),
-            Figure::none_of("slow: records out of order", "", &judge::out_of_order(&records)),
-            Figure::none_of("slow: application errors", "", &judge::errors(&events)),
-        ])
+        let second = catch_up(stage, second, &consumed(&first), &trial);
+        trial.add_group(SLOW, &[first, second].concat());
+        let line = ("slow: unread records after the last move", "some");
+        let mut figures = vec![Figure::new(line, "", &unread.to_string(), unread > 0)];
+        figures.extend(trial.judge(EXACT).figures(SLOW, ""));
+        Ok(figures)
     }
 }
 
 impl Application for Groupless {
     fn progress(&self) -> Result<usize, String> {
-        self.0.look(judge::progress)
+        self.0.look(progress)
     }
 
     fn has_consumed(&self, value: &str) -> bool {
@@ -88,36 +77,21 @@ impl Application for Groupless {
         if is_frozen { self.0.pause() } else { self.0.resume() }
     }
 
-    fn finish(self: Box<Self>, stage: &Stage, acknowledged: &[String]) -> Result<Vec<Figure>, String> {
+    fn finish(self: Box<Self>, stage: &Stage, mut trial: Trial) -> Result<Vec<Figure>, String> {
         let part = self.0.client().to_owned();
-        let events = catch_up(stage, self.0, &[], acknowledged);
-        let records = judge::records(&events);
-        let values = judge::values(&records);
-        Ok(vec![
-            Figure::none_of(
-                &format!("{part}: acknowledged records not consumed"),
-                "",
-                &judge::missing(acknowledged, &values),
-            ),
-            Figure::none_of(&format!("{part}: application errors"), "", &judge::errors(&events)),
-            Figure::without_goal(
-                &format!("{part}: records read again"),
-                "",
-                &judge::repeated(&values).len().to_string(),
-            ),
-        ])
+        let events = catch_up(stage, self.0, &[], &trial);
+        trial.add_consumer(&part, &events);
+        Ok(trial.judge(&[Kind::Repeated, Kind::Late]).figures(&part, ""))
     }
 }
 
 /// Ends a driver when it has read what `earlier` lacks, or has failed. One that does not catch up is a result, which the verdict names.
-fn catch_up(stage: &Stage, driver: Driver, earlier: &[(u32, String)], acknowledged: &[String]) -> Vec<Event> {
+fn catch_up(stage: &Stage, driver: Driver, earlier: &[&str], trial: &Trial) -> Vec<Event> {
     let _ = wait_for(stage.options.observe, || {
-        let records = [earlier, &driver.look(judge::records)].concat();
-        let has_failed = driver.look(judge::progress).is_err();
-        judge::missing(acknowledged, &judge::values(&records))
-            .pop()
-            .filter(|_| !has_failed)
-            .map_or(Ok(()), Err)
+        driver.look(|events| match progress(events) {
+            Ok(_) => trial.check_read(&[earlier, &consumed(events)].concat()),
+            Err(_) => Ok(()),
+        })
     });
     driver.finish(LIMIT)
 }

@@ -6,6 +6,7 @@ use super::Options;
 use crate::clients::{Driver, DriverSpec, Event, Mode, Program};
 use crate::drill::bench::Bench;
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::{Trial, consumed, errors};
 use crate::kafka::Cluster;
 use crate::pointsman::{Pointsman, Spec};
 use crate::process::wait_for;
@@ -43,8 +44,13 @@ pub(super) trait Application {
         false
     }
 
-    /// Lets it catch up with the acknowledged values, ends it and judges it.
-    fn finish(self: Box<Self>, stage: &Stage, acknowledged: &[String]) -> Result<Vec<Figure>, String>;
+    /// Lets it catch up, ends it and judges it. `trial` has the moves and the producers.
+    fn finish(self: Box<Self>, stage: &Stage, trial: Trial) -> Result<Vec<Figure>, String>;
+}
+
+/// How many records a driver has consumed, or its first error.
+pub(super) fn progress(events: &[Event]) -> Result<usize, String> {
+    errors(events).into_iter().next().map_or(Ok(consumed(events).len()), Err)
 }
 
 impl Stage {

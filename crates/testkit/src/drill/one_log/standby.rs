@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::judge;
 use super::stage::{LIMIT, PARTITIONS, Stage};
-use crate::clients::{Program, java};
+use crate::clients::{Event, Program, java};
+use crate::drill::bench::now_ns;
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::{EXACT, Trial};
+use crate::judge::promises::{self, Mode};
 use crate::kafka::VERSION;
 use crate::kafka::install::LINES;
 use crate::process::Process;
@@ -53,11 +55,14 @@ pub(super) fn install() -> Result<Program, String> {
 pub(super) fn play(stage: &mut Stage, program: &Program) -> Result<Vec<Figure>, String> {
     stage.create_topic(TOPIC, PARTITIONS, &[])?;
     let _pointsman = stage.pointsman("one-log-standby.log", false)?;
+    let mut trial = Trial::new(Mode::OneLog);
     let (producer, mut joiner) = (stage.producer("standby", TOPIC)?, Joiner::start(stage, program)?);
     let mut earlier =
         joiner.visit(&(0..IDLE_GROUPS).map(|round| format!("idle-{round}")).collect::<Vec<_>>())?;
     for number in 0..2 {
+        let begun = trial.now();
         stage.switch(number)?;
+        trial.note(promises::Event::Switch, begun);
         stage.wait_written(&producer)?;
     }
     earlier.extend(joiner.visit(&["active".to_owned()])?);
@@ -66,15 +71,26 @@ pub(super) fn play(stage: &mut Stage, program: &Program) -> Result<Vec<Figure>, 
         usual.extend(joiner.visit(&groups(round))?);
     }
     eprintln!("the standby is paused");
+    let frozen = trial.now();
     stage.bench.secondary.pause(&[0]);
     let paused = joiner.rounds(stage.options.paused);
     stage.bench.secondary.resume(&[0]);
     let paused = paused?;
-    let error = |visit: &Visit| visit.error.as_ref().map(|error| format!("{}: {error}", visit.group));
-    let mut errors: Vec<String> = earlier.iter().chain(&usual).chain(&paused).filter_map(error).collect();
-    errors.extend(judge::errors(&producer.finish(LIMIT)));
-    let line = format!("standby: errors with a pause of {} s", stage.options.paused.as_secs());
-    Ok([Figure::none_of(&line, "", &errors)].into_iter().chain(delays(&usual, &paused)).collect())
+    trial.note(promises::Event::Standby, frozen);
+    let error = |visit: &Visit| {
+        Some(Event::Err {
+            t: now_ns(),
+            fatal: false,
+            msg: format!("{}: {}", visit.group, visit.error.as_ref()?),
+        })
+    };
+    trial.add_errors(
+        "the members",
+        &Vec::from_iter(earlier.iter().chain(&usual).chain(&paused).filter_map(error)),
+    );
+    trial.add_producer("standby", true, &producer.finish(LIMIT));
+    let part = format!("standby, paused for {} s", stage.options.paused.as_secs());
+    Ok(trial.judge(EXACT).figures(&part, "").into_iter().chain(delays(&usual, &paused)).collect())
 }
 
 fn groups(round: usize) -> Vec<String> {
@@ -87,7 +103,7 @@ fn delays(usual: &[Visit], paused: &[Visit]) -> Vec<Figure> {
         let times = |visits: &[Visit]| {
             visits.iter().filter(|visit| visit.group.starts_with(kind)).filter_map(time).collect::<Vec<_>>()
         };
-        let delay = judge::delay(times(usual), &times(paused));
+        let delay = delay(times(usual), &times(paused));
         let measured = delay.map_or_else(|| "not measured".to_owned(), |ms| ms.to_string());
         let line = format!("standby: longest delay of a group's {step}, ms");
         Figure::new((&line, &GOAL_MS.to_string()), kind, &measured, delay.is_some_and(|ms| ms <= GOAL_MS))
@@ -95,6 +111,12 @@ fn delays(usual: &[Visit], paused: &[Visit]) -> Vec<Figure> {
     let both =
         |kind| [figure("join", kind, |visit| visit.join_ms), figure("commit", kind, |visit| visit.commit_ms)];
     KINDS.into_iter().flat_map(both).collect()
+}
+
+/// How much longer the worst of `paused` took than the median of `usual`; `None` if either is empty.
+fn delay(mut usual: Vec<u64>, paused: &[u64]) -> Option<u64> {
+    usual.sort_unstable();
+    Some(paused.iter().max()?.saturating_sub(*usual.get(usual.len() / 2)?))
 }
 
 impl Joiner {
@@ -137,6 +159,13 @@ impl Joiner {
 mod tests {
     use super::*;
     use crate::drill::traffic::table::verdict;
+
+    #[test]
+    fn the_delay_is_that_of_the_worst_attempt_and_needs_measurements() {
+        assert_eq!(delay(vec![900, 100, 200], &[150, 2_300, 250]), Some(2_100));
+        assert_eq!(delay(vec![200], &[100]), Some(0));
+        assert_eq!((delay(vec![], &[1]), delay(vec![1], &[])), (None, None));
+    }
 
     #[test]
     fn each_kind_of_group_is_compared_with_itself_and_may_be_two_seconds_late() {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::judge;
-use super::stage::{Application, LIMIT, PARTITIONS, Stage};
+use super::stage::{Application, LIMIT, PARTITIONS, Stage, progress};
 use crate::clients::{Driver, DriverSpec, Program, java};
+use crate::drill::outputs;
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::Trial;
 use crate::kafka::VERSION;
 use crate::kafka::install::LINES;
 use crate::process::wait_for;
@@ -48,24 +49,15 @@ impl Application for Tally {
     }
 
     fn progress(&self) -> Result<usize, String> {
-        self.driver.look(judge::progress)
+        self.driver.look(progress)
     }
 
-    fn finish(self: Box<Self>, stage: &Stage, acknowledged: &[String]) -> Result<Vec<Figure>, String> {
+    fn finish(self: Box<Self>, stage: &Stage, trial: Trial) -> Result<Vec<Figure>, String> {
         let (name, topic) = (self.guarantee, format!("{}-out", self.guarantee));
         // An application that does not catch up is a result, which the verdict names.
-        let _ = wait_for(stage.options.observe, || {
-            judge::missing(acknowledged, &judge::inputs(&stage.committed(&topic)?)).pop().map_or(Ok(()), Err)
-        });
+        let _ =
+            wait_for(stage.options.observe, || trial.check_read(&outputs::inputs(&stage.committed(&topic)?)));
         let (events, output) = (self.driver.finish(LIMIT), stage.committed(&topic)?);
-        Ok(vec![
-            Figure::none_of(
-                "streams: inputs missing or repeated in the output",
-                name,
-                &judge::inexact(acknowledged, &judge::inputs(&output)),
-            ),
-            Figure::none_of("streams: keys with a wrong count", name, &judge::miscounted_keys(&output)),
-            Figure::none_of("streams: threads that died", name, &judge::errors(&events)),
-        ])
+        Ok(outputs::of_tally(trial, &output, &events).figures("streams", name))
     }
 }

@@ -38,8 +38,10 @@ pub(crate) struct Job {
 }
 
 /// A record, as its producer or a consumer saw it.
-#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Deserialize)]
 pub(super) struct Record {
+    /// When it was acknowledged or read, on the drivers' clock.
+    pub(super) at: u64,
     pub(super) partition: u32,
     pub(super) offset: u64,
     pub(super) timestamp: i64,

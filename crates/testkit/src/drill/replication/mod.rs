@@ -3,11 +3,11 @@
 //! All checks but `versions` share two clusters, and `loss` and `restore` share the loss of the primary.
 
 mod jobs;
-mod judge;
 mod kills;
 mod loss;
 pub(crate) mod options;
 mod plant;
+mod records;
 mod restore;
 pub(crate) mod stage;
 mod switches;
@@ -17,6 +17,8 @@ pub use options::{Options, USAGE};
 
 use super::traffic::print;
 use super::traffic::table::{self, Figure};
+use super::trial::Trial;
+use crate::judge::promises::Mode;
 use crate::kafka::Release;
 use loss::History;
 use options::Check;
@@ -68,6 +70,7 @@ impl Report {
 }
 
 fn shared(stage: &mut Stage, options: &Options, figures: &mut Vec<Figure>) -> Result<(), String> {
+    let mut trial = Trial::new(Mode::Asynchronous);
     let mut history = options.has(Check::Loss).then(|| History::write(stage)).transpose()?;
     if options.has(Check::Kills) {
         kills::play(stage, options.kills, figures)?;
@@ -77,12 +80,15 @@ fn shared(stage: &mut Stage, options: &Options, figures: &mut Vec<Figure>) -> Re
     }
     stage.start_pointsman(REPLICATED)?;
     let applications = options.has(Check::Restore).then(|| Stopped::after_work(stage)).transpose()?;
-    history.iter_mut().try_for_each(|history| history.outrun_standby(stage))?;
+    history.iter_mut().try_for_each(|history| history.outrun_standby(stage, &mut trial))?;
     eprintln!("the primary is lost");
-    let brokers = stage.brokers();
+    let (brokers, lost) = (stage.brokers(), trial.now());
     stage.clusters[0].kill(&brokers);
     stage.clusters[1].resume(&brokers);
     stage.wait_active(1)?;
-    history.iter_mut().try_for_each(|history| history.check(stage, &options.libraries, figures))?;
-    applications.iter().try_for_each(|applications| applications.restore(stage, figures))
+    trial.note_failover(lost);
+    history
+        .iter_mut()
+        .try_for_each(|history| history.check(stage, (&trial, lost), &options.libraries, figures))?;
+    applications.iter().try_for_each(|applications| applications.restore(stage, &trial, figures))
 }

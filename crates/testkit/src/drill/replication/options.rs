@@ -12,7 +12,7 @@ pub const USAGE: &str = "\
 cargo xtask drill replication [options]
   --checks A,B          default all
                           kills     Pointsman is killed and leaders change during a copy; verify finds only a planted difference
-                          loss      the primary is lost for good; all records but the reported lag keep their offsets
+                          loss      the primary is lost for good; all records that the standby had keep their offsets
                           restore   Streams and Connect start with empty disks while the primary is down
                           versions  from Kafka 2.8 to 4.3 and back
   --kills N             default 100

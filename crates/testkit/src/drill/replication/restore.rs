@@ -7,15 +7,17 @@ use serde_json::json;
 use super::jobs::Writing;
 use super::stage::Stage;
 use crate::clients::connect::{Worker, create_internal_topics};
-use crate::clients::{Driver, DriverSpec, Mode};
-use crate::drill::one_log::{judge, streams};
+use crate::clients::{Driver, DriverSpec, Event, Mode};
+use crate::drill::one_log::streams;
+use crate::drill::outputs;
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::Trial;
 
 const APPLICATION: &str = "tally";
 pub(super) const INPUT: &str = "tally-in";
 pub(super) const OUTPUT: &str = "tally-out";
 const CHANGELOG: &str = "tally-counts-changelog";
-/// The workers' group, and the beginning of the connector's values.
+/// The workers' group.
 const CONNECT: &str = "connect";
 const NUMBERS: &str = "numbers";
 /// The records that the connector has to add in each run.
@@ -26,7 +28,8 @@ const FURTHER_NUMBERS: usize = 20;
 pub(super) struct Stopped {
     inputs: Vec<String>,
     numbers: Vec<String>,
-    errors: Vec<String>,
+    /// Of Streams.
+    events: Vec<Event>,
 }
 
 impl Stopped {
@@ -40,18 +43,19 @@ impl Stopped {
         stage.wait_commits(since).map(|()| stopped)
     }
 
-    pub(super) fn restore(&self, stage: &Stage, figures: &mut Vec<Figure>) -> Result<(), String> {
+    pub(super) fn restore(
+        &self,
+        stage: &Stage,
+        trial: &Trial,
+        figures: &mut Vec<Figure>,
+    ) -> Result<(), String> {
         eprintln!("restore: Streams and Connect start with empty disks");
-        let (Self { inputs, numbers, errors }, output) = (self.resume(stage)?, values(stage, OUTPUT)?);
-        let numbers: Vec<&str> = numbers.iter().map(String::as_str).collect();
-        for (line, faults) in [
-            ("inputs that Streams skipped or repeated", judge::inexact(&inputs, &judge::inputs(&output))),
-            ("keys with a wrong count in the state store", judge::miscounted_keys(&output)),
-            ("threads of Streams that died", errors),
-            ("numbers that Connect skipped or repeated", judge::miscounted_source(CONNECT, &numbers)),
-        ] {
-            figures.push(Figure::none_of(&format!("restore: {line}"), "", &faults));
-        }
+        let (Self { inputs, numbers, events }, mut streams) = (self.resume(stage)?, trial.clone());
+        streams.add_input(&inputs);
+        figures.extend(
+            outputs::of_tally(streams, &values(stage, OUTPUT)?, &events).figures("restore", "Streams"),
+        );
+        figures.extend(outputs::of_counter(trial.clone(), &numbers).figures("restore", "Connect"));
         Ok(())
     }
 
@@ -82,12 +86,10 @@ impl Stopped {
         })?;
         worker.stop()?;
         stage
-            .poll(|| {
-                judge::missing(&inputs, &judge::inputs(&values(stage, OUTPUT)?)).pop().map_or(Ok(()), Err)
-            })
+            .poll(|| outputs::check_processed(&inputs, &values(stage, OUTPUT)?))
             .map_err(|why| format!("Streams: {why}\n{}", tally.log_tail(10)))?;
-        let errors = [self.errors.clone(), judge::errors(&tally.finish(stage.patience))].concat();
-        Ok(Self { inputs, numbers: values(stage, NUMBERS)?, errors })
+        let events = [self.events.clone(), tally.finish(stage.patience)].concat();
+        Ok(Self { inputs, numbers: values(stage, NUMBERS)?, events })
     }
 }
 

@@ -1,9 +1,11 @@
 //! A planned switch to the standby and back, and the check `versions`, which does that between two releases of Kafka.
 
 use super::jobs::Writing;
-use super::judge::Expected;
+use super::records::{add_read, add_written, placed};
 use super::stage::{NAMES, REPLICATED, Stage};
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::{EXACT, Trial};
+use crate::judge::promises::{Event, Mode};
 
 const TOPIC: &str = "versions";
 
@@ -17,7 +19,7 @@ pub(super) fn versions(stage: &mut Stage, figures: &mut Vec<Figure>) -> Result<(
 
 /// Verifies the copy in each direction. A consumer compares the clusters too, so that the verdict does not rest on `verify` alone.
 pub(super) fn there_and_back(stage: &Stage, topic: &str, figures: &mut Vec<Figure>) -> Result<(), String> {
-    let bootstrap = stage.bootstrap();
+    let (bootstrap, mut moves) = (stage.bootstrap(), Trial::new(Mode::Asynchronous));
     stage.wait_copied(&[topic])?;
     let mut records = stage.jobs.read(&bootstrap, topic)?;
     records.first().ok_or_else(|| format!("{topic} has no records"))?;
@@ -30,15 +32,15 @@ pub(super) fn there_and_back(stage: &Stage, topic: &str, figures: &mut Vec<Figur
             &measured,
             code == Some(0),
         ));
+        let begun = moves.now();
         stage.switch(target)?;
+        moves.note(Event::Switch, begun);
         records.extend(stage.jobs.write(&bootstrap, topic, Writing::transactions(3))?);
         stage.wait_copied(&[topic])?;
-        let faults = Expected::new(&records, false).faults(&stage.jobs.read(&bootstrap, topic)?);
-        figures.push(Figure::none_of(
-            &format!("{topic}: records that differ after a switch"),
-            NAMES[target],
-            &faults,
-        ));
+        let mut trial = moves.clone();
+        add_written(&mut trial, &records, placed);
+        add_read(&mut trial, "the log", &stage.jobs.read(&bootstrap, topic)?, placed);
+        figures.extend(trial.judge(EXACT).figures(&format!("{topic}, after a switch"), NAMES[target]));
     }
     Ok(())
 }

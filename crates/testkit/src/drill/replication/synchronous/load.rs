@@ -1,20 +1,25 @@
 //! A producer and a consumer group of each library, a table, and the verdict on them.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
+use std::time::Duration;
 
 use serde_json::json;
 
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
 use crate::drill::bench::now_ns;
-use crate::drill::one_log::judge::{errors, missing, out_of_order, repeated};
 use crate::drill::replication::{
     jobs::{Job, Record, Writing},
-    judge::Expected,
     loss::COMPACTED,
+    records::{add_read, add_written, content},
     stage::Stage,
 };
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::{Trial, consumed, is_idempotent};
+use crate::judge::Kind;
+use crate::log::LogRecord;
 
+/// All that the rows of these checks allow.
+const ACCEPTED: &[Kind] = &[Kind::Repeated, Kind::RetryOutOfOrder, Kind::ApplicationError];
 const PARTITIONS: u32 = 3;
 /// Records per second of each producer. Each is a request of its own, and a higher rate starves the broker that starts.
 pub(super) const RATE: u32 = 15;
@@ -31,8 +36,8 @@ struct Application {
     library: ClientKind,
     producer: Driver,
     consumer: Driver,
-    /// By partition: the group's commits, each with the time from which on it was known.
-    commits: HashMap<u32, Vec<(u64, u64)>>,
+    /// The group's commits: the time from which on each was known, its partition and its offset.
+    commits: Vec<(Duration, u32, u64)>,
 }
 
 impl Load {
@@ -59,7 +64,7 @@ impl Load {
                 library,
                 producer: producer?,
                 consumer: consumer?,
-                commits: HashMap::new(),
+                commits: Vec::new(),
             });
         }
         let writing = Writing { pause_ms: 100, deletes: true, ..Writing::plain(u32::MAX) };
@@ -82,51 +87,40 @@ impl Load {
         })
     }
 
-    pub(super) fn note_commits(&mut self, stage: &Stage) -> Result<(), String> {
+    pub(super) fn note_commits(&mut self, stage: &Stage, events: &Trial) -> Result<(), String> {
         let groups = Vec::from_iter(self.applications.iter().map(|of| &of.name));
         let found: Vec<(String, u32, u64)> =
             stage.jobs.run("committed", &stage.bootstrap(), "", json!({ "groups": groups }))?;
         for (group, partition, offset) in found {
             if let Some(of) = self.applications.iter_mut().find(|of| of.name == group) {
-                of.commits.entry(partition).or_default().push((now_ns(), offset));
+                of.commits.push((events.now(), partition, offset));
             }
         }
         Ok(())
     }
 
-    /// After a crash of Pointsman only losses and jumps are faults, and the rest is counted.
-    pub(super) fn judge(mut self, stage: &Stage, has_crashed: bool) -> Result<Vec<Figure>, String> {
+    pub(super) fn judge(mut self, stage: &Stage, events: &Trial) -> Result<Vec<Figure>, String> {
         self.applications.iter_mut().for_each(|of| of.producer.stop());
         stage.jobs.stop(&self.table)?;
-        let (written, read) =
-            (stage.jobs.written(&[self.table])?, stage.jobs.read(&stage.bootstrap(), &self.name)?);
-        let expected = Expected::new(&written, true);
-        let faults = match has_crashed {
-            true => expected.missing(&read).iter().map(|record| format!("{record:?} is missing")).collect(),
-            false => expected.faults(&read),
-        };
-        let mut figures =
-            vec![Figure::none_of(&format!("{}: wrong records in a table", self.name), "java", &faults)];
+        let mut trial = events.clone();
+        trial.topic.is_table = true;
+        add_written(&mut trial, &stage.jobs.written(&[self.table])?, content);
+        add_read(&mut trial, "the log", &stage.jobs.read(&stage.bootstrap(), &self.name)?, content);
+        let mut figures = trial.judge(ACCEPTED).figures(&self.name, "table");
         for application in self.applications {
-            figures.extend(application.judge(stage, &self.name, has_crashed)?);
+            figures.extend(application.judge(stage, &self.name, events.clone())?);
         }
         Ok(figures)
     }
 }
 
 impl Application {
-    fn judge(self, stage: &Stage, check: &str, has_crashed: bool) -> Result<Vec<Figure>, String> {
+    fn judge(self, stage: &Stage, check: &str, mut trial: Trial) -> Result<Vec<Figure>, String> {
         let Self { name, library, producer, consumer, commits } = self;
         let produced = producer.finish(stage.patience);
-        let acknowledged = Vec::from_iter(produced.iter().filter_map(|event| match event {
-            Event::Ack { seq, .. } => Some(format!("{name}-{seq}")),
-            _ => None,
-        }));
-        let skipped = |events: &[Event]| {
-            missing(&acknowledged, &Vec::from_iter(consumed(events).map(|(.., value)| value)))
-        };
+        trial.add_producer(&name, is_idempotent(library), &produced);
         // The verdict names what stays missing.
-        let _ = stage.poll(|| consumer.look(skipped).pop().map_or(Ok(()), Err));
+        let _ = stage.poll(|| consumer.look(|events| trial.check_read(&consumed(events))));
         let (seen, log) = (consumer.look(<[Event]>::to_vec), stage.jobs.read(&stage.bootstrap(), &name)?);
         drop(consumer);
         for (side, events) in [("producer", &produced), ("consumer", &seen)] {
@@ -134,69 +128,22 @@ impl Application {
             std::fs::write(stage.dir.join(format!("{name}-{side}.jsonl")), lines)
                 .map_err(|e| e.to_string())?;
         }
-        let values = Vec::from_iter(log.iter().map(|record| record.value.as_deref().unwrap_or_default()));
-        let places: HashMap<_, _> =
-            log.iter().map(|of| (of.partition, of.offset)).zip(values.iter().copied()).collect();
-        let vanished = consumed(&seen)
-            .filter(|(_, at, value)| places.get(at) != Some(value))
-            .map(|of| format!("{of:?}"));
-        let mut known = HashSet::new();
-        let firsts = log
-            .iter()
-            .zip(&values)
-            .filter(|(_, value)| known.insert(**value))
-            .map(|(of, value)| (of.partition, (*value).to_owned()));
-        let is_idempotent = matches!(library, ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython);
-        let lines = [
-            ("acknowledged records lost", true, missing(&acknowledged, &values)),
-            ("consumed records that the log lacks", true, vanished.collect()),
-            ("records that the group skipped", true, skipped(&seen)),
-            ("committed records that it got again", true, reread(&seen, &commits)),
-            (
-                "records out of order",
-                !has_crashed && check != "control",
-                out_of_order(&Vec::from_iter(firsts)),
-            ),
-            ("duplicates", is_idempotent && !has_crashed, repeated(&values)),
-            ("jumps of offsets", true, jumps(&log)),
-            ("errors of the producer", check == "standby", errors(&produced)),
-            ("errors of the consumer", check == "standby", errors(&seen)),
-        ];
-        let figures = lines.map(|(line, is_promised, faults)| match is_promised {
-            true => Figure::none_of(&format!("{check}: {line}"), library.name(), &faults),
-            false => {
-                let example =
-                    faults.first().map(|first| format!(", first: {first:.100}")).unwrap_or_default();
-                Figure::without_goal(
-                    &format!("{check}: {line}"),
-                    library.name(),
-                    &format!("{}{example}", faults.len()),
-                )
-            }
-        });
-        let count = Figure::without_goal(
-            &format!("{check}: records acknowledged"),
-            library.name(),
-            &acknowledged.len().to_string(),
-        );
-        Ok([count].into_iter().chain(figures).collect())
+        trial.add_group(&name, &seen).commits = Some(commits);
+        let record = |of: &Record| LogRecord {
+            partition: of.partition,
+            offset: of.offset,
+            value: of.value.clone().unwrap_or_default(),
+        };
+        trial.add_log("the log", log.iter().map(record));
+        let mut judgement = trial.judge(ACCEPTED);
+        judgement.faults.extend(trial.displaced());
+        let (client, count) = (library.name(), trial.acknowledged().to_string());
+        let mut figures =
+            vec![Figure::without_goal(&format!("{check}: records acknowledged"), client, &count)];
+        figures.extend(judgement.figures(check, client));
+        figures.push(Figure::none_of(&format!("{check}: jumps of offsets"), client, &jumps(&log)));
+        Ok(figures)
     }
-}
-
-/// The time, the place and the value of each record.
-fn consumed(events: &[Event]) -> impl Iterator<Item = (u64, (u32, u64), &str)> {
-    events.iter().filter_map(|event| {
-        if let Event::Rec { t, p, o, v } = event { Some((*t, (*p, *o), &**v)) } else { None }
-    })
-}
-
-fn reread(events: &[Event], commits: &HashMap<u32, Vec<(u64, u64)>>) -> Vec<String> {
-    let mut known = HashSet::new();
-    let again = consumed(events).filter(|(_, at, _)| !known.insert(*at));
-    let committed = again.filter(|(time, (partition, offset), _)| {
-        commits.get(partition).into_iter().flatten().any(|(since, commit)| since < time && offset < commit)
-    });
-    committed.map(|of| format!("{of:?}")).collect()
 }
 
 fn jumps(log: &[Record]) -> Vec<String> {

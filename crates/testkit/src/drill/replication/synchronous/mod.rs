@@ -10,9 +10,11 @@ use super::options::{Deployment, choose};
 use super::restore::{INPUT, OUTPUT, start_tally, values};
 use super::stage::{NAMES, SYNCHRONOUS, Stage};
 use crate::clients::ClientKind::{self, Aiokafka, Franz, Java, KafkaPython, Kafkajs, Librdkafka, Sarama};
-use crate::drill::one_log::judge;
 use crate::drill::options::{clients, number};
+use crate::drill::outputs;
 use crate::drill::traffic::table::Figure;
+use crate::drill::trial::Trial;
+use crate::judge::promises::{Event, Mode};
 use crate::kafka::{ClusterSpec, Release};
 use load::Load;
 
@@ -75,6 +77,8 @@ enum Check {
 struct Play<'a> {
     stage: &'a mut Stage,
     active: usize,
+    /// Those of the current check.
+    events: Trial,
 }
 
 impl Options {
@@ -112,8 +116,9 @@ pub fn run(options: &Options) -> Result<(), String> {
     report.add(Stage::start(&options.deployment, Release::Current, quick), |stage, figures| {
         let journal = if options.has_journal { "" } else { ", copy: { journal: false }" };
         stage.start_pointsman(&format!("{SYNCHRONOUS}{journal}"))?;
-        let mut play = Play { stage, active: 0 };
+        let mut play = Play { stage, active: 0, events: Trial::new(Mode::Synchronous) };
         for &(check, rounds) in &options.checks {
+            play.events.topic.incidents.clear();
             figures.extend(match check {
                 Check::Streams => play.streams(rounds)?,
                 _ => play.under_load(check, rounds, &options.libraries)?,
@@ -143,23 +148,34 @@ impl Play<'_> {
         )?;
         for round in 0..rounds {
             self.stage.wait_protected(true)?;
-            load.note_commits(self.stage)?;
+            load.note_commits(self.stage, &self.events)?;
             load.wait_progress(self.stage)?;
+            let begun = self.events.now();
             match check {
-                Check::Standby => self.disturb_standby(&load)?,
+                Check::Standby => {
+                    self.disturb_standby(&load)?;
+                    self.events.note(Event::Standby, begun);
+                }
                 Check::Control => {
                     self.stage.clusters[self.active].restart(&[0])?;
                     self.stage.clusters[self.active].wait_ready()?;
+                    load.wait_progress(self.stage)?;
+                    self.events.note(Event::Connections, begun);
                 }
-                _ => self.destroy(round, check == Check::Instance)?,
+                _ => self.destroy(round, check == Check::Instance, |stage| load.wait_progress(stage))?,
             }
         }
         load.wait_progress(self.stage)?;
-        load.judge(self.stage, check == Check::Instance)
+        load.judge(self.stage, &self.events)
     }
 
-    /// The empty cluster starts while the clients recover.
-    fn destroy(&mut self, round: usize, kills_instance: bool) -> Result<(), String> {
+    /// The empty cluster starts while the clients recover. The failover lasts until they have: a busy machine stretches that.
+    fn destroy(
+        &mut self,
+        round: usize,
+        kills_instance: bool,
+        recover: impl Fn(&Stage) -> Result<(), String>,
+    ) -> Result<(), String> {
         let (stage, lost) = (&mut *self.stage, self.active);
         stage.wait_protected(true)?;
         let (brokers, instance, begun) = (stage.brokers(), round % stage.instances.len(), Instant::now());
@@ -167,6 +183,7 @@ impl Play<'_> {
             stage.clusters[1 - lost].pause(&brokers);
             std::thread::sleep(STALL);
         }
+        let killed = self.events.now();
         if kills_instance {
             stage.instances[instance].process.begin_kill();
         }
@@ -179,10 +196,18 @@ impl Play<'_> {
         self.active = 1 - lost;
         stage.wait_active(self.active)?;
         let served = begun.elapsed();
+        let replaced = self.events.now();
         stage.clusters[lost].replace()?;
+        recover(stage)?;
+        self.events.note_failover(killed);
+        if kills_instance {
+            let has_peers = stage.instances.len() > 1;
+            self.events.note(if has_peers { Event::Instance } else { Event::LoneInstance }, killed);
+        }
         stage.clusters[lost].wait_ready()?;
         let started = begun.elapsed();
         stage.wait_protected(true)?;
+        self.events.note_return(replaced, false);
         eprintln!(
             "round {}: the {} is destroyed; failover after {served:.1?}, replaced after {started:.1?}, in sync after {:.1?}",
             round + 1,
@@ -232,23 +257,18 @@ impl Play<'_> {
             self.stage.wait_protected(true)?;
             let further = self.stage.end(self.active, OUTPUT)? + 100;
             self.stage.wait_end(self.active, OUTPUT, further).map_err(with_log)?;
-            self.destroy(round, false)?;
+            self.destroy(round, false, |_| Ok(()))?;
         }
         let stage = &*self.stage;
         stage.jobs.stop(&writer)?;
         let inputs =
             Vec::from_iter(stage.jobs.written(&[writer])?.into_iter().filter_map(|record| record.value));
         // The verdict names what stays missing.
-        let _ = stage.poll(|| {
-            judge::missing(&inputs, &judge::inputs(&values(stage, OUTPUT)?)).pop().map_or(Ok(()), Err)
-        });
-        let (errors, output) = (judge::errors(&tally.finish(stage.patience)), values(stage, OUTPUT)?);
-        Ok(vec![
-            Figure::none_of("streams: skipped inputs", "", &judge::missing(&inputs, &judge::inputs(&output))),
-            Figure::none_of("streams: threads that died", "", &errors),
-            Figure::none_of("streams: repeated inputs", "", &judge::repeated(&judge::inputs(&output))),
-            Figure::none_of("streams: miscounted keys", "", &judge::miscounted_keys(&output)),
-            Figure::without_goal("streams: inputs", "", &inputs.len().to_string()),
-        ])
+        let _ = stage.poll(|| outputs::check_processed(&inputs, &values(stage, OUTPUT)?));
+        let (events, mut trial) = (tally.finish(stage.patience), self.events.clone());
+        trial.add_input(&inputs);
+        let mut figures = outputs::of_tally(trial, &values(stage, OUTPUT)?, &events).figures("streams", "");
+        figures.push(Figure::without_goal("streams: inputs", "", &inputs.len().to_string()));
+        Ok(figures)
     }
 }
