@@ -1,11 +1,12 @@
 //! The clients of one topic during an upgrade: a producer, a group that follows it, and groups that stop and continue.
 
-use super::{
-    LIMIT, PARTITIONS,
-    judge::{self, Entry, Group},
+use super::{LIMIT, PARTITIONS, group::Group};
+use crate::{
+    drill::{day::Clock, trial::Trial},
+    judge::{Kind, Outcome, Write, promises::Event},
 };
 use pointsman_sandbox::client::{
-    Admin, ClientConfig, Consumer, ConsumerConfig, Event, Producer, ProducerConfig, batch::Record,
+    Admin, ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig, batch::Record,
 };
 use std::time::Duration;
 use tokio::{
@@ -23,7 +24,7 @@ pub(super) struct Load {
     /// The number of records that are queued.
     queued: watch::Receiver<usize>,
     stop: watch::Sender<bool>,
-    producer: JoinHandle<Result<Vec<Entry>, String>>,
+    producer: JoinHandle<Result<Vec<Write>, String>>,
     following: watch::Receiver<Group>,
     /// It continues after each step, and stays far behind. So it commits offsets of clusters that the topic has left.
     slow: Group,
@@ -35,11 +36,12 @@ pub(super) struct Load {
 struct Topic {
     client: ClientConfig,
     name: &'static str,
+    clock: Clock,
 }
 
 impl Load {
-    pub(super) fn start(client: ClientConfig, name: &'static str) -> Self {
-        let topic = Topic { client, name };
+    pub(super) fn start(client: ClientConfig, name: &'static str, clock: Clock) -> Self {
+        let topic = Topic { client, name, clock };
         let ((count, queued), (stop, stopped)) = (watch::channel(0), watch::channel(false));
         let producer = tokio::spawn(topic.clone().produce(count, stopped));
         let (group, following) = watch::channel(topic.group("following"));
@@ -47,7 +49,7 @@ impl Load {
         tokio::spawn(async move {
             while !group.is_closed() {
                 let event = member.next().await;
-                group.send_modify(|group| note(group, event));
+                group.send_modify(|group| group.note(event));
             }
         });
         Self { slow: topic.group("slow"), topic, queued, stop, producer, following, stopped: Vec::new() }
@@ -75,13 +77,13 @@ impl Load {
     }
 
     /// Ends the producer, and returns what was acknowledged.
-    pub(super) async fn stop_producer(&mut self) -> Result<Vec<Entry>, String> {
+    pub(super) async fn stop_producer(&mut self) -> Result<Vec<Write>, String> {
         self.stop.send_replace(true);
         (&mut self.producer).await.map_err(|e| e.to_string())?
     }
 
     /// Lets all groups read the rest, and judges.
-    pub(super) async fn finish(mut self, acks: &[Entry]) -> Result<String, String> {
+    pub(super) async fn finish(mut self, mut trial: Trial, acks: Vec<Write>) -> Result<String, String> {
         let (count, mut readers) = (acks.len(), JoinSet::new());
         let (following, mut log) = (self.followed(count).await, self.topic.group("last"));
         self.topic.read(&mut log, count).await?;
@@ -89,15 +91,37 @@ impl Load {
             let topic = self.topic.clone();
             readers.spawn(async move { topic.read(&mut group, count).await.map(|()| group) });
         }
-        let groups: Result<Vec<Group>, String> =
-            readers.join_all().await.into_iter().chain([following]).collect();
-        judge::verdict(acks, &log, &groups?)
+        let groups = readers.join_all().await.into_iter().collect::<Result<Vec<Group>, String>>()?;
+        trial.add_writes(self.topic.name, acks);
+        let steady = judge(trial.clone(), &[following?], &log)?;
+        // The other groups have had a new member at each step.
+        trial.note(Event::Rebalance, Duration::ZERO);
+        let stopping = judge(trial, &groups, &log)?;
+        let unconfirmed: usize = groups.iter().map(|group| group.unconfirmed).sum();
+        if 2 * unconfirmed > groups.len() + 1 {
+            return Err(format!("{unconfirmed} commits were not reported back"));
+        }
+        Ok(format!(
+            "{count} records; the following group: {steady}; {} groups that stop, {unconfirmed} times without a commit: {stopping}",
+            groups.len()
+        ))
     }
+}
+
+/// `log`: a group that began after the last step. It must find each record where clients were told.
+fn judge(mut trial: Trial, groups: &[Group], log: &Group) -> Result<String, String> {
+    for group in groups {
+        trial.add_group(&group.name, &group.events).commits = Some(group.commits.clone());
+    }
+    trial.add_group(&log.name, &log.events);
+    let mut judgement = trial.judge(&[Kind::Repeated]);
+    judgement.faults.extend(trial.displaced());
+    judgement.into_result()
 }
 
 impl Topic {
     fn group(&self, name: &str) -> Group {
-        Group { name: format!("{}-{name}", self.name), ..Group::default() }
+        Group::new(format!("{}-{name}", self.name))
     }
 
     fn member(&self, group: &Group) -> Consumer {
@@ -115,19 +139,30 @@ impl Topic {
         self,
         count: watch::Sender<usize>,
         stopped: watch::Receiver<bool>,
-    ) -> Result<Vec<Entry>, String> {
+    ) -> Result<Vec<Write>, String> {
         let producer = Producer::start(ProducerConfig::new(self.client, self.name));
         let (mut tick, mut deliveries, mut acks) = (interval(PACE), Vec::new(), Vec::new());
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for partition in (0..).take(PARTITIONS).cycle().take_while(|_| !*stopped.borrow()) {
             tick.tick().await;
             let record = Record::now(None, Some(deliveries.len().to_string().into()));
-            deliveries.push(producer.queue(partition, record).await.map_err(|e| e.to_string())?);
+            let (clock, sent) = (self.clock, self.clock.now());
+            let delivery = producer.queue(partition, record).await.map_err(|e| e.to_string())?;
+            deliveries.push(tokio::spawn(async move { (sent, delivery.await, clock.now()) }));
             count.send_replace(deliveries.len());
         }
         for (number, delivery) in deliveries.into_iter().enumerate() {
-            let ack = delivery.await.map_err(|e| format!("{}, record {number}: {e}", self.name))?;
-            acks.push(Entry { partition: ack.partition, offset: ack.offset, number });
+            let (sent, ack, at) = delivery.await.map_err(|e| e.to_string())?;
+            let ack = ack.map_err(|e| format!("{}, record {number}: {e}", self.name))?;
+            acks.push(Write {
+                id: number.to_string(),
+                partition: ack.partition.unsigned_abs(),
+                // The acknowledgement of a resent batch has none.
+                offset: ack.offset.try_into().ok(),
+                sent,
+                outcome: Outcome::Acknowledged(at),
+                ..Write::default()
+            });
         }
         Ok(acks)
     }
@@ -140,31 +175,17 @@ impl Topic {
         let mut member = self.member(group);
         let reading = async {
             while !group.has_reached(count) {
-                note(group, member.next().await);
+                group.note(member.next().await);
             }
         };
         timeout(LIMIT, reading).await.map_err(|_| group.stuck(count))?;
         let failed = |e| format!("group {}: {e}", group.name);
         member.close(LIMIT).await.map_err(failed)?;
         let lags = Admin::new(self.client.clone()).lag(&group.name, self.name).await.map_err(failed)?;
-        group
-            .commits
-            .extend(lags.into_iter().filter_map(|(partition, lag)| Some((partition, lag.committed?))));
-        group.unconfirmed += usize::from(group.read.iter().any(|entry| !group.has_committed(entry)));
+        let commits = lags
+            .into_iter()
+            .filter_map(|(partition, lag)| Some((partition.unsigned_abs(), lag.committed?.try_into().ok()?)));
+        group.note_stop(self.clock.now(), &Vec::from_iter(commits));
         Ok(())
-    }
-}
-
-fn note(group: &mut Group, event: Event) {
-    match event {
-        Event::Records { partition, records } => {
-            for stored in records {
-                // A value that nobody has written differs from its acknowledgement.
-                let number = String::from_utf8_lossy(&stored.record.value.unwrap_or_default()).parse();
-                group.add(Entry { partition, offset: stored.offset, number: number.unwrap_or(usize::MAX) });
-            }
-        }
-        Event::Error(error) => group.fault = group.fault.take().or(Some(format!("got an error: {error}"))),
-        Event::Assigned(_) | Event::Note(_) => {}
     }
 }

@@ -6,12 +6,14 @@
 
 mod broker;
 mod content;
-mod judge;
+mod group;
 mod load;
 mod record;
 mod stage;
 mod transaction;
 
+use super::trial::Trial;
+use crate::judge::promises::{Event, Mode};
 use crate::{build, process};
 use load::Load;
 use stage::{
@@ -120,6 +122,15 @@ impl Setup {
         self.keys.contains("replication:")
     }
 
+    fn mode(&self) -> Mode {
+        match self.keys {
+            SYNCHRONOUS => Mode::Synchronous,
+            COPY => Mode::Asynchronous,
+            PLAIN => Mode::SwitchPoint,
+            _ => Mode::OneLog,
+        }
+    }
+
     fn logs(&self) -> PathBuf {
         Path::new("target/drill").join(format!("upgrade-{}", self.name))
     }
@@ -187,23 +198,37 @@ pub fn run(options: &Options) -> Result<(), String> {
 
 async fn play(setup: &Setup, [old, new]: [&Path; 2]) -> Result<(), String> {
     let mut stage = Stage::start(setup, old).await?;
-    let [mut moved, mut staying] = TOPICS.map(|topic| Load::start(stage.client().config(), topic));
+    let mut trial = Trial::new(setup.mode());
+    let [mut moved, mut staying] =
+        TOPICS.map(|topic| Load::start(stage.client().config(), topic, trial.clock));
     tokio::try_join!(moved.stop_groups(), staying.stop_groups())?;
     for step in setup.steps {
         eprintln!("{}: {step:?}{}", setup.name, block_in_place(|| stage.leader(new)));
+        let (begun, [active, _]) = (trial.now(), block_in_place(|| stage.roles())?);
         block_in_place(|| stage.take(*step, new))?;
         tokio::try_join!(moved.stop_groups(), staying.stop_groups())?;
+        match *step {
+            Switch(_) => trial.note(Event::Switch, begun),
+            Migrate(_) => trial.note(Event::Migration, begun),
+            TakeOver(_) if setup.fleet == Fleet::Peers => trial.note(Event::Instance, begun),
+            TakeOver(_) => trial.note(Event::LoneInstance, begun),
+            Lose(cluster) if cluster == active => trial.note_failover(begun),
+            Lose(_) => trial.note(Event::Standby, begun),
+            Return(_) => trial.note_return(begun, true),
+            Usage | Verify => {}
+        }
     }
     let acks = tokio::try_join!(moved.stop_producer(), staying.stop_producer())?;
     if setup.is_replicated() {
         block_in_place(|| {
             stage.take(Verify, new)?;
             stage.await_commits()?;
-            let [active, _] = stage.roles()?;
-            stage.take(Lose(active), new)
+            let (begun, [active, _]) = (trial.now(), stage.roles()?);
+            stage.take(Lose(active), new).map(|()| trial.note_failover(begun))
         })?;
     }
-    let verdicts: [_; 2] = tokio::try_join!(moved.finish(&acks.0), staying.finish(&acks.1))?.into();
+    let verdicts: [_; 2] =
+        tokio::try_join!(moved.finish(trial.clone(), acks.0), staying.finish(trial, acks.1))?.into();
     for (topic, verdict) in TOPICS.iter().zip(verdicts) {
         println!("{}, {topic}: {verdict}", setup.name);
     }
