@@ -1,11 +1,15 @@
 //! The applications on one topic, and what they have gone through.
 
 use super::{
-    super::bench::now_ns,
+    super::{
+        bench::now_ns,
+        trial::{self, Trial, consumed},
+    },
     site::{LIMIT, Site},
 };
 use crate::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, idempotent, install},
+    judge::Kind,
     log::LogRecord,
 };
 use std::{
@@ -13,12 +17,15 @@ use std::{
     time::Duration,
 };
 
-/// Repeated reads of other libraries are only counted.
+/// Other libraries may read again whatever the table of promises allows.
 pub(super) const JUDGED: [ClientKind; 2] = [ClientKind::Java, ClientKind::Librdkafka];
 const SECOND: u64 = 1_000_000_000;
 
 pub(super) struct Load {
     pub(super) topic: &'static str,
+    /// The scene notes its events here.
+    pub(super) trial: Trial,
+    is_idempotent: bool,
     partitions: usize,
     bootstrap: String,
     producers: Vec<(ClientKind, Driver)>,
@@ -27,37 +34,15 @@ pub(super) struct Load {
     since: u64,
 }
 
-/// What one client has gone through.
-#[derive(Default)]
-struct Row {
-    records: usize,
-    /// Acknowledged records that the log lacks, or that a group has not got.
-    missing: usize,
-    /// In the log, or in what a group has read.
-    repeated: usize,
-    reordered: usize,
-    errors: usize,
-    /// The longest one of any partition.
-    pause: Duration,
-}
-
-/// What a scene allows. Nothing may ever be missing.
+/// Which effects of the table of promises a scene accepts. Nothing may ever be missing.
 #[derive(Clone, Copy)]
 pub(super) struct Allowed {
+    /// The longest one of any partition.
     pub(super) pause: Duration,
     pub(super) errors: bool,
     pub(super) rereads: bool,
-    pub(super) log: Disorder,
-}
-
-/// What the log may have.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Disorder {
-    None,
-    /// Records that have returned with their brokers.
-    Late,
-    /// Those of producers without idempotence.
-    Retries,
+    /// In the log, and so for each group.
+    pub(super) log: &'static [Kind],
 }
 
 impl Load {
@@ -92,7 +77,17 @@ impl Load {
                 )?);
             }
         }
-        let load = Self { topic, partitions: partitions.into(), bootstrap, producers, groups, since: 0 };
+        let trial = Trial::new(site.mode);
+        let load = Self {
+            topic,
+            trial,
+            is_idempotent,
+            partitions: partitions.into(),
+            bootstrap,
+            producers,
+            groups,
+            since: 0,
+        };
         load.work(0).and_then(|()| load.work(7))?;
         Ok(Self { since: now_ns(), ..load })
     }
@@ -125,87 +120,65 @@ impl Load {
         for (_, producer) in &self.producers {
             producer.wait(LIMIT, |events| matches!(events.last(), Some(Event::Done { .. })))?;
         }
-        let (log, owed, mut broken) = (self.log(site)?, self.acknowledged(), Vec::new());
-        println!(
-            "| {} | records | missing | repeated | reordered | errors | longest pause, ms |\n|{}",
-            self.topic,
-            " --- |".repeat(7)
-        );
-        for (kind, client) in self.producers.iter().chain(&self.groups) {
-            let (name, writes) = (client.client(), client.mode() == Mode::Produce);
-            if !writes {
-                drop(client.wait(LIMIT / 4, |events| owed.is_subset(&values(name, events))));
-            }
-            let Row { records, missing, repeated, reordered, errors, pause } = client.look(|events| {
-                if writes { Row::of_producer(name, events, &log) } else { Row::of_group(events, &owed) }
-                    .with_times(events, self.since)
-            });
-            let role = if writes { "producer" } else { "group" };
-            println!(
-                "| {name} {role} | {records} | {missing} | {repeated} | {reordered} | {errors} | {} |",
-                pause.as_millis()
-            );
-            let may_repeat = if writes {
-                allowed.log == Disorder::Retries || (allowed.log == Disorder::Late && repeated == 0)
-            } else {
-                allowed.rereads || !JUDGED.contains(kind)
-            };
-            if missing > 0
-                || pause > allowed.pause
-                || (errors > 0 && !allowed.errors)
-                || (repeated + reordered > 0 && !may_repeat)
-            {
-                client.look(|events| {
-                    events
-                        .iter()
-                        .filter(|event| progress(event).is_none())
-                        .take(50)
-                        .for_each(|event| eprintln!("{event:?}"));
-                });
-                eprintln!("{}", client.log_tail(30));
-                broken.push(format!("{name} {role}"));
-            }
+        for (kind, producer) in &self.producers {
+            let is_idempotent = self.is_idempotent || trial::is_idempotent(*kind);
+            self.trial.add_producer(producer.client(), is_idempotent, &steady(producer, self.since));
         }
-        if broken.is_empty() { Ok(()) } else { Err(format!("see the rows of {}", broken.join(", "))) }
+        let mut repeating = Vec::new();
+        for (kind, group) in &self.groups {
+            drop(group.wait(LIMIT / 4, |events| self.trial.check_read(&consumed(events)).is_ok()));
+            let reader = self.trial.add_group(group.client(), &steady(group, self.since));
+            repeating.extend((allowed.rereads || !JUDGED.contains(kind)).then(|| reader.name.clone()));
+        }
+        let log = self.log(site)?;
+        self.trial.add_log("the log", log);
+        let mut judgement = self.trial.judge_each(|client, kind| match kind {
+            Kind::ApplicationError => allowed.errors,
+            Kind::Repeated if repeating.iter().any(|name| name == client) => true,
+            _ => allowed.log.contains(&kind),
+        });
+        judgement.faults.extend(self.check_pauses(allowed.pause));
+        let verdict = judgement.into_result().inspect_err(|_| self.print_logs())?;
+        println!("\n{verdict}");
+        Ok(())
+    }
+
+    /// Prints a row for each client, and returns the pauses above the limit.
+    fn check_pauses(&self, limit: Duration) -> Vec<String> {
+        println!("| {} | records | longest pause, ms |\n|{}", self.topic, " --- |".repeat(3));
+        let mut faults = Vec::new();
+        for (_, client) in self.producers.iter().chain(&self.groups) {
+            let role = if client.mode() == Mode::Produce { "producer" } else { "group" };
+            let steps = client.look(|events| Vec::from_iter(events.iter().filter_map(progress)));
+            let (name, pause) = (client.client(), longest_pause(&steps, self.since));
+            println!("| {name} {role} | {} | {} |", steps.len(), pause.as_millis());
+            faults.extend((pause > limit).then(|| format!("{role} {name}: a pause of {pause:.1?}")));
+        }
+        faults
+    }
+
+    fn print_logs(&self) {
+        for (_, client) in self.producers.iter().chain(&self.groups) {
+            eprintln!("{} {:?}:", client.client(), client.mode());
+            client.look(|events| {
+                let others = events.iter().filter(|event| progress(event).is_none());
+                others.take(50).for_each(|event| eprintln!("{event:?}"));
+            });
+            eprintln!("{}", client.log_tail(30));
+        }
     }
 }
 
-impl Row {
-    fn of_producer(name: &str, events: &[Event], log: &[LogRecord]) -> Self {
-        let (mut row, mut seen, mut last) = (Self::default(), HashSet::new(), BTreeMap::new());
-        for record in log {
-            let own = record.value.rsplit_once('-').filter(|(client, _)| *client == name);
-            let Some(number) = own.and_then(|(_, number)| number.parse::<u64>().ok()) else { continue };
-            if !seen.insert(record.value.clone()) {
-                eprintln!("in the log again: {record:?}");
-                row.repeated += 1;
-            } else if last.insert(record.partition, number) > Some(number) {
-                row.reordered += 1;
-            }
-        }
-        Self { records: seen.len(), missing: values(name, events).difference(&seen).count(), ..row }
-    }
+/// The events of a client without the errors of its start, when its topic is still new.
+fn steady(client: &Driver, since: u64) -> Vec<Event> {
+    let counts = |event: &&Event| !matches!(event, Event::Err { t, .. } if *t < since);
+    client.look(|events| events.iter().filter(counts).cloned().collect())
+}
 
-    fn of_group(events: &[Event], owed: &HashSet<String>) -> Self {
-        let (mut row, mut seen, mut last) = (Self::default(), HashSet::new(), BTreeMap::new());
-        for event in events {
-            match event {
-                Event::Rec { p, o, .. } if !seen.insert((p, o)) => row.repeated += 1,
-                Event::Rec { p, o, .. } if last.insert(p, o) > Some(o) => row.reordered += 1,
-                _ => {}
-            }
-        }
-        Self { records: seen.len(), missing: owed.difference(&values("", events)).count(), ..row }
-    }
-
-    fn with_times(self, events: &[Event], since: u64) -> Self {
-        let (mut last, steps) =
-            (BTreeMap::new(), events.iter().filter_map(progress).filter(|(at, _)| *at >= since));
-        let pause =
-            steps.map(|(at, partition)| at.saturating_sub(last.insert(partition, at).unwrap_or(since))).max();
-        let errors = events.iter().filter(|event| matches!(event, Event::Err { t, .. } if *t >= since));
-        Self { errors: errors.count(), pause: pause.map_or(Duration::MAX, Duration::from_nanos), ..self }
-    }
+fn longest_pause(steps: &[(u64, u32)], since: u64) -> Duration {
+    let (mut last, steps) = (BTreeMap::new(), steps.iter().filter(|(at, _)| *at >= since));
+    let pauses = steps.map(|&(at, partition)| at.saturating_sub(last.insert(partition, at).unwrap_or(since)));
+    pauses.max().map_or(Duration::MAX, Duration::from_nanos)
 }
 
 /// The time and the partition of an acknowledgement or a read.
@@ -219,7 +192,6 @@ fn progress(event: &Event) -> Option<(u64, u32)> {
 fn values(client: &str, events: &[Event]) -> HashSet<String> {
     let all = events.iter().filter_map(|event| match event {
         Event::Ack { seq, .. } => Some(format!("{client}-{seq}")),
-        Event::Rec { v, .. } => Some(v.clone()),
         _ => None,
     });
     all.collect()

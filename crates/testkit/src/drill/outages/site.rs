@@ -5,6 +5,7 @@ use crate::{
     clients::ClientKind,
     etcd::Etcd,
     fleet::{Instance, host},
+    judge::promises::Mode,
     kafka::{Cluster, ClusterSpec, Kafka, free_ports},
     process::{self, last_lines, run_dir, wait_for},
 };
@@ -33,6 +34,7 @@ pub(super) struct Site {
     pub(super) etcd: Vec<Etcd>,
     pub(super) kafka: Kafka,
     pub(super) clients: Vec<ClientKind>,
+    pub(super) mode: Mode,
     /// For each relay.
     pub(super) mutes: Vec<watch::Sender<bool>>,
     binary: PathBuf,
@@ -67,6 +69,7 @@ impl Site {
             etcd: Etcd::cluster(&crate::tools::etcd()?, 3)?,
             kafka,
             clients: clients.to_vec(),
+            mode: if shape.is_synchronous { Mode::Synchronous } else { Mode::Asynchronous },
             mutes,
             binary: binary.into(),
             ports: free_ports(6)?,
