@@ -3,9 +3,9 @@
 //! MirrorMaker copies in one direction, so each switch is a round with its own topic, groups and Pointsman. A planned round and a failover
 //! run side by side. The failover kills the primary's broker, which is started again for the next pair.
 
-mod judge;
 mod options;
 mod replicator;
+mod report;
 mod round;
 
 pub use options::{Options, USAGE};
@@ -13,13 +13,17 @@ pub use options::{Options, USAGE};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::bench::Bench;
+use super::bench::{Bench, now_ns};
 use super::traffic::print;
 use super::traffic::table::{self, Figure};
+use crate::judge::Kind;
 use options::Plan;
 use replicator::Replicator;
 use round::{Outcome, PARTITIONS, Round};
 
+/// All that the rows of MirrorMaker 2 allow.
+const ACCEPTED: &[Kind] =
+    &[Kind::Stranded, Kind::Repeated, Kind::Late, Kind::RetryOutOfOrder, Kind::ApplicationError];
 /// How long MirrorMaker is frozen before some failovers, so that records are lost.
 const FROZEN: Duration = Duration::from_secs(5);
 /// Pointsman reads checkpoints every second.
@@ -67,18 +71,19 @@ fn play(bench: &mut Bench, replicator: &mut Replicator, pair: &[Plan]) -> Result
     rounds.iter().try_for_each(Round::wait_measured)?;
     rounds.iter_mut().try_for_each(|round| round.note_offsets(bench, replicator))?;
     sleep(CHECKPOINTS_READ);
-    rounds.iter().filter(|round| !round.plan.is_failover).try_for_each(Round::switch)?;
+    rounds.iter_mut().filter(|round| !round.plan.is_failover).try_for_each(Round::switch)?;
     let failover = pair.iter().find(|plan| plan.is_failover);
-    if let Some(plan) = failover {
-        if plan.freezes() {
-            replicator.freeze();
-            sleep(FROZEN);
-        }
+    if failover.is_some_and(Plan::freezes) {
+        replicator.freeze();
+        sleep(FROZEN);
+    }
+    let killed = now_ns();
+    if failover.is_some() {
         bench.primary.kill(&[0]);
     }
     // Before the primary is back: MirrorMaker would copy what was lost.
     let outcomes =
-        rounds.into_iter().map(|round| round.finish(bench)).collect::<Result<Vec<Outcome>, _>>()?;
+        rounds.into_iter().map(|round| round.finish(bench, killed)).collect::<Result<Vec<Outcome>, _>>()?;
     if failover.is_some() {
         bench.primary.restart(&[0])?;
         bench.primary.wait_ready()?;
@@ -87,7 +92,8 @@ fn play(bench: &mut Bench, replicator: &mut Replicator, pair: &[Plan]) -> Result
     }
     let mut figures = Vec::new();
     for outcome in &outcomes {
-        figures.extend(judge::figures(bench, &replicator.checkpoints(), outcome)?);
+        figures.extend(outcome.trial.judge(ACCEPTED).figures("records", &outcome.plan.topic()));
+        figures.extend(report::figures(bench, &replicator.checkpoints(), outcome)?);
     }
     Ok(figures)
 }

@@ -12,7 +12,9 @@ use super::replicator::Replicator;
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode};
 use crate::drill::bench::{Bench, now_ns};
 use crate::drill::clients::partitions_since;
+use crate::drill::trial::{Trial, is_idempotent};
 use crate::history::{ClientHistory, of_events};
+use crate::judge::{self, promises};
 use crate::kafka::free_ports;
 use crate::log::ClusterLog;
 use crate::pointsman::{Place, Pointsman};
@@ -40,6 +42,8 @@ pub(super) struct Round {
     /// When every partition had a copy, in milliseconds of Unix time.
     copied_at: u64,
     floors: HashMap<(String, u32), u64>,
+    is_idempotent: bool,
+    trial: Trial,
 }
 
 /// What is left of a round.
@@ -48,6 +52,7 @@ pub(super) struct Outcome {
     pub(super) producer: ClientHistory,
     pub(super) consumers: Vec<ClientHistory>,
     pub(super) secondary: ClusterLog,
+    pub(super) trial: Trial,
     /// The synced offset or the checkpoint of each group and partition shortly before the switch.
     pub(super) floors: HashMap<(String, u32), u64>,
     /// Of the virtual cluster.
@@ -60,6 +65,7 @@ impl Round {
         let dir = bench.place.dir.join(&topic);
         std::fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
         let place = Place { binary, ports: free_ports(2)?, admin_port: free_ports(1)?[0], dir };
+        let trial = Trial::new(promises::Mode::MirrorMaker);
         let pointsman = Pointsman::start_with(&place, &config(bench, &place, plan), "proxy.log")?;
         let start = |kind: ClientKind, mode: Mode, client: &str| {
             let mut spec = DriverSpec::new(mode, client, &place.bootstrap(), &topic);
@@ -71,7 +77,17 @@ impl Round {
         let producer = start(lightest, Mode::Produce, &topic)?;
         let consumers = kinds().map(|kind| start(kind, Mode::Consume, &format!("{topic}-{}", kind.name())));
         let consumers = consumers.collect::<Result<Vec<_>, _>>()?;
-        Ok(Self { plan, place, pointsman, producer, consumers, copied_at: 0, floors: HashMap::new() })
+        Ok(Self {
+            plan,
+            place,
+            pointsman,
+            producer,
+            consumers,
+            copied_at: 0,
+            floors: HashMap::new(),
+            is_idempotent: is_idempotent(lightest),
+            trial,
+        })
     }
 
     pub(super) fn wait_steady(&self) -> Result<(), String> {
@@ -144,18 +160,23 @@ impl Round {
         Ok(())
     }
 
-    pub(super) fn switch(&self) -> Result<(), String> {
+    pub(super) fn switch(&mut self) -> Result<(), String> {
+        let begun = self.trial.now();
         let switched = self.place.run_switch("secondary", &["--virtual-cluster", &self.plan.topic()]);
+        self.trial.note(promises::Event::Switch, begun);
         switched.map_err(|e| self.failed("the planned switch has failed", &e))
     }
 
-    /// Lets the clients continue on the secondary, stops the producer, and lets the consumers read to the end.
-    pub(super) fn finish(self, bench: &Bench) -> Result<Outcome, String> {
+    /// Lets the clients continue on the secondary, stops the producer, and lets the consumers read to the end. `killed`: when the primary was.
+    pub(super) fn finish(mut self, bench: &Bench, killed: u64) -> Result<Outcome, String> {
         look(RESUME_LIMIT, || {
             let active = &self.status()?["active"];
             if *active == "secondary" { Ok(()) } else { Err(format!("{active} is active")) }
         })
         .map_err(|e| self.failed("no switch", &e))?;
+        if self.plan.is_failover {
+            self.trial.note_failover(self.trial.clock.at(killed));
+        }
         let switched_at = now_ns();
         let continues = |events: &[Event]| partitions_since(events, switched_at).len() == PARTITIONS as usize;
         self.producer
@@ -165,9 +186,13 @@ impl Round {
         let _ = wait_for(RESUME_LIMIT, || {
             self.consumers.iter().try_for_each(|driver| driver.wait(LOOK, continues))
         });
-        let Self { plan, place, pointsman, producer, mut consumers, floors, .. } = self;
+        let Self {
+            plan, place, pointsman, producer, mut consumers, floors, is_idempotent, mut trial, ..
+        } = self;
         let topic = plan.topic();
-        let producer = of_events(&topic, &producer.finish(CLOSE_LIMIT), &[]);
+        let produced = producer.finish(CLOSE_LIMIT);
+        trial.add_producer(&topic, is_idempotent, &produced);
+        let producer = of_events(&topic, &produced, &[]);
         let last = |partition: u32| {
             producer.acks.iter().rfind(|ack| ack.partition == partition).map(|ack| &ack.value)
         };
@@ -182,13 +207,15 @@ impl Round {
         let status = status(&place)?;
         consumers.iter_mut().for_each(Driver::stop);
         let history = |driver: Driver| {
-            let group = driver.client().to_owned();
-            of_events(&group, &[], &driver.finish(CLOSE_LIMIT))
+            let (group, events) = (driver.client().to_owned(), driver.finish(CLOSE_LIMIT));
+            trial.add_group(&group, &events);
+            of_events(&group, &[], &events)
         };
         let consumers = consumers.into_iter().map(history).collect();
         drop(pointsman);
         let secondary = ClusterLog::read(&bench.kafka, &bench.secondary, &topic)?;
-        Ok(Outcome { plan, producer, consumers, secondary, floors, status })
+        note_secondary(&mut trial, &secondary);
+        Ok(Outcome { plan, producer, consumers, secondary, trial, floors, status })
     }
 
     fn status(&self) -> Result<Value, String> {
@@ -198,6 +225,16 @@ impl Round {
     fn failed(&self, what: &str, why: &str) -> String {
         eprintln!("last lines of {}/proxy.log:\n{}", self.place.dir.display(), self.pointsman.log_tail(15));
         format!("{}: {what}: {why}", self.plan.topic())
+    }
+}
+
+/// Groups are owed each record of the secondary, also one whose acknowledgement never came.
+fn note_secondary(trial: &mut Trial, log: &ClusterLog) {
+    trial.topic.on_last_cluster = Some(log.values().map(str::to_owned).collect());
+    let writes = trial.topic.writers.iter_mut().flat_map(|writer| &mut writer.writes);
+    for write in writes.filter(|write| write.outcome == judge::Outcome::Unknown && log.copies(&write.id) > 0)
+    {
+        write.outcome = judge::Outcome::Acknowledged(trial.clock.now());
     }
 }
 

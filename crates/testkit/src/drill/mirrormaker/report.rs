@@ -1,4 +1,4 @@
-//! Compares what Pointsman has reported of a round with the logs of both clusters and with what the consumers got.
+//! Compares what Pointsman has reported of a round with the logs of both clusters and with what the consumers got. It excuses nothing.
 
 use std::collections::{HashMap, HashSet};
 
@@ -15,7 +15,6 @@ use crate::log::ClusterLog;
 const LOSS_ERROR: u64 = RATE as u64 * 3 / 2;
 
 const RESUMED: &str = "partitions not resumed at the synced offset or the checkpoint";
-const SKIPPED: &str = "records of the secondary that a group skipped";
 const WRONG: &str = "groups whose `at_least` is not the number of committed records read again, or that read more again than `at_most`";
 const AGAIN: &str = "read again by all groups: at_least ≤ real ≤ at_most";
 
@@ -39,7 +38,7 @@ pub(super) fn figures(
         outcome.producer.acks.iter().filter(|ack| !primary.holds(ack.partition, ack.offset, &ack.value));
     let direct = direct.map(|ack| ack.value.as_str()).collect();
     let facts = Facts { outcome, primary, checkpoints, direct };
-    let (mut resumed, mut skipped, mut wrong, mut again) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    let (mut resumed, mut wrong, mut again) = (Vec::new(), Vec::new(), 0);
     for consumer in &outcome.consumers {
         let group = &consumer.client;
         let committed = bench.kafka.admin()?.committed(&bench.primary.bootstrap(), &topic, group)?;
@@ -53,7 +52,6 @@ pub(super) fn figures(
         let is_right = reported["at_least"] == real_committed && reported["at_most"].as_u64() >= Some(real);
         wrong.extend((!is_right || reported["resumed_at"] != source).then_some(line));
         resumed.extend((0..PARTITIONS).filter_map(|partition| facts.resumed(consumer, partition).err()));
-        skipped.extend(facts.skipped(consumer));
         again += real;
     }
     let [least, most] = ["read_again_at_least", "read_again_at_most"].map(|field| &report[field]);
@@ -61,7 +59,6 @@ pub(super) fn figures(
         least.as_u64().zip(most.as_u64()).is_some_and(|(least, most)| (least..=most).contains(&again));
     let figures = vec![
         Figure::none_of(RESUMED, &topic, &resumed),
-        Figure::none_of(SKIPPED, &topic, &skipped),
         Figure::none_of(WRONG, &topic, &wrong),
         Figure::new((AGAIN, "holds"), &topic, &format!("{least} ≤ {again} ≤ {most}"), is_within),
         facts.loss(report),
@@ -99,16 +96,6 @@ impl Facts<'_> {
             .records()
             .filter(|(p, _, value)| *p == record.partition && *value == record.value);
         same.map(|(_, offset, _)| offset).min()
-    }
-
-    fn skipped(&self, consumer: &ClientHistory) -> Vec<String> {
-        let got: HashSet<&str> = consumer.consumed.iter().map(|record| record.value.as_str()).collect();
-        let missing = self.outcome.secondary.records().filter(|(.., value)| !got.contains(value));
-        missing
-            .map(|(partition, offset, _)| {
-                format!("{}: offset {offset} of partition {partition}", consumer.client)
-            })
-            .collect()
     }
 
     /// The copies that a consumer got: those of records below its commits on the primary, and those that it had got before.
