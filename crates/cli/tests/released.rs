@@ -2,9 +2,11 @@
 
 mod admin;
 mod clients;
+mod journals;
 mod meaning;
 mod stage;
 mod stored;
+mod unfinished;
 
 use crate::support::Proxy;
 use pointsman_control::{api, state::FileStore, state::StateStore as _};

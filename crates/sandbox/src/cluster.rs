@@ -329,23 +329,23 @@ impl Cluster {
         })
     }
 
-    /// Fills partition 0 of a new topic with batches that were fetched from another cluster. They keep their offsets, leader epochs,
-    /// producers and transaction markers.
+    /// Fills a partition of a new topic with batches that were fetched from another cluster. They keep their offsets, leader epochs,
+    /// producers and transaction markers. The log starts at the first one.
     ///
     /// # Errors
     /// The partition has no leader, or a batch is cut off or out of order.
-    pub fn restore(&self, topic: &str, batches: &[u8]) -> Result<(), String> {
+    pub fn restore(&self, topic: &str, index: i32, batches: &[u8]) -> Result<(), String> {
         let mut log = ReplicaLog::restored(batches).ok_or("a batch is cut off or out of order")?;
         self.shared.change(|world| {
             let led = world.edit(|image| {
                 let topic = image.topics.get_mut(topic)?;
-                let partition = topic.partitions.first_mut()?;
+                let partition = topic.partitions.get_mut(usize::try_from(index).ok()?)?;
                 partition.leader_epoch = partition.leader_epoch.max(log.last_epoch());
                 log.lead(partition.leader_epoch);
                 Some((partition.leader?, topic.id))
             });
             let (leader, id) = led.ok_or_else(|| format!("topic {topic} has no leader"))?;
-            *world.log(leader, (id, 0)) = log;
+            *world.log(leader, (id, index)) = log;
             Ok(())
         })
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 /// Releases that also have files in the archive outside the repository.
-const ARCHIVED: [&str; 1] = ["c0147fae"];
+const ARCHIVED: [&str; 2] = ["c0147fae", "2f803542"];
 
 /// The directory of the repository that has a folder for each release.
 pub fn directory() -> PathBuf {

@@ -9,21 +9,31 @@ use super::{
 use crate::{replication::client::Client, support::Proxy};
 use pointsman_testkit::etcd::etcd_or_skip;
 use serde_json::{Value, json};
-use std::{collections::BTreeSet, fmt::Debug, path::Path, thread};
+use std::{
+    collections::BTreeSet,
+    fmt::Debug,
+    path::{Path, PathBuf},
+    thread,
+};
 use tokio::runtime::{Builder, Handle};
 
 /// Its `etcd.json` and `expected.txt` are of one run, and its `clusters.json` and `clients.json` of another with the same records.
 /// Only that second run has migrated `orders`, at this offset.
-const TWO_RUNS: (&str, i64) = ("fleet-peers-migrated", 6);
+const TWO_RUNS: (&str, i64) = ("c0147fae/stored/fleet-peers-migrated", 6);
+
+/// A case with one of these files is played by `unfinished.rs`.
+pub(super) const TRANSACTIONS: &str = "transactions.json";
+pub(super) const UNPROTECTED: &str = "unprotected.json";
+pub(super) const CLEAN_COPY: &str = "clean-copy.json";
 
 /// A case with a running Pointsman.
-struct Resumed {
-    proxy: Proxy,
-    stage: Stage,
-    client: Client,
+pub(super) struct Resumed {
+    pub(super) proxy: Proxy,
+    pub(super) stage: Stage,
+    pub(super) client: Client,
     /// Topic, offset, key and value of each record that clients must get.
-    records: Vec<Value>,
-    commit: Value,
+    pub(super) records: Vec<Value>,
+    pub(super) commit: Value,
 }
 
 #[test]
@@ -56,6 +66,7 @@ fn the_copies_on_the_clusters_give_the_same_records_without_the_state_file() {
             let mut resumed = Resumed::new(stage.start(&[("state.json", "lost.json")]), stage);
 
             resumed.assert_same_spans();
+            resumed.await_late_records();
             resumed.assert_serves();
             resumed.assert_goes_on();
         }
@@ -71,7 +82,7 @@ fn the_keys_of_a_fleet_give_the_same_records_and_the_copy_goes_on() {
         let mut resumed = Resumed::new(stage.start_fleet(&etcd), stage);
 
         resumed.assert_serves();
-        if case.ends_with(TWO_RUNS.0) {
+        if case.ends_with("fleet-peers-migrated") {
             resumed.until_status("/fleet/failsafe/awaited", &json!(["i0", "i1"]));
             resumed.command("fleet forget");
             resumed.until_status("/fleet/failsafe/armed", &json!(true));
@@ -95,17 +106,25 @@ fn the_keys_of_a_fleet_give_the_same_records_and_the_copy_goes_on() {
     });
 }
 
-/// Runs the cases with this file two at a time, because they mostly wait. Each thread has the name of its case.
+/// The cases with this file in which nothing is unfinished.
 fn each_case(store: &str, check: impl Fn(&Path) + Sync) {
+    let mut all = cases(&["clients.json", store]);
+    all.retain(|case| [TRANSACTIONS, UNPROTECTED, CLEAN_COPY].iter().all(|file| !case.join(file).exists()));
+    each_of(&all, check);
+}
+
+/// Runs cases two at a time, because they mostly wait. Each thread has the names of its release and its case.
+pub(super) fn each_of(cases: &[PathBuf], check: impl Fn(&Path) + Sync) {
     let run = |case: &Path| {
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build().expect("a runtime");
         let _entered = runtime.enter();
         check(case);
     };
-    for pair in cases(&["clients.json", store]).chunks(2) {
+    for pair in cases.chunks(2) {
         thread::scope(|scope| {
             for case in pair {
-                let name = case.file_name().expect("a name").to_string_lossy().into();
+                let name =
+                    PathBuf::from_iter(case.iter().skip(case.iter().count() - 3)).display().to_string();
                 thread::Builder::new().name(name).spawn_scoped(scope, || run(case)).expect("a thread");
             }
         });
@@ -113,7 +132,7 @@ fn each_case(store: &str, check: impl Fn(&Path) + Sync) {
 }
 
 /// Clusters without copies of the state, which would hide a store that is not understood.
-fn stage_of_store(case: &Path) -> Stage {
+pub(super) fn stage_of_store(case: &Path) -> Stage {
     let mut kafka = json(&read(&case.join("clusters.json")));
     if case.ends_with(TWO_RUNS.0) {
         use_stored_topic_ids(&mut kafka, case);
@@ -122,7 +141,7 @@ fn stage_of_store(case: &Path) -> Stage {
 }
 
 impl Resumed {
-    fn new(proxy: Proxy, stage: Stage) -> Self {
+    pub(super) fn new(proxy: Proxy, stage: Stage) -> Self {
         let mut clients = json(&read(&stage.case.join("clients.json")));
         let (mut records, mut commit) =
             (list(&clients["records"]).to_vec(), clients["commit_of_billing"].take());
@@ -143,12 +162,12 @@ impl Resumed {
         self.records.iter().map(|record| text(&record[0]).into()).collect()
     }
 
-    fn assert_same_spans(&self) {
+    pub(super) fn assert_same_spans(&self) {
         assert_prints(&self.proxy, &self.stage.case, transcript(&self.stage.case), &[]);
     }
 
     /// The first answers without an error count.
-    fn assert_serves(&self) {
+    pub(super) fn assert_serves(&self) {
         for topic in self.topics() {
             assert_eq!(records(&self.client, &topic), of_topic(&self.records, &topic));
         }
@@ -157,7 +176,7 @@ impl Resumed {
     }
 
     /// Clients write. With replication the standby gets just that, and serves everything when the active cluster is lost.
-    fn assert_goes_on(&mut self) {
+    pub(super) fn assert_goes_on(&mut self) {
         if !self.stage.is_replicated() {
             return self.write();
         }
@@ -185,16 +204,16 @@ impl Resumed {
     fn await_late_records(&mut self) {
         if self.stage.case.ends_with("asynchronous-cluster-lost") {
             let back = json(&read(&self.stage.case.with_file_name("asynchronous-cluster-back/clients.json")));
-            self.records.extend(
-                list(&back["records"]).iter().filter(|record| text(&record[3]).starts_with("late")).cloned(),
-            );
+            let is_late = |record: &&Value| text(&record[3]).starts_with("late");
+            self.records.retain(|record| !is_late(&record));
+            self.records.extend(list(&back["records"]).iter().filter(is_late).cloned());
             for topic in self.topics() {
                 self.until_eq(|| records(&self.client, &topic), &of_topic(&self.records, &topic));
             }
         }
     }
 
-    fn write(&mut self) {
+    pub(super) fn write(&mut self) {
         for topic in self.topics() {
             let offset = self.client.write((&topic, 0), "k=new");
             self.records.push(json!([topic, offset, "k", "new"]));
@@ -219,7 +238,7 @@ impl Resumed {
         self.command("replication verify");
     }
 
-    fn command(&self, words: &str) {
+    pub(super) fn command(&self, words: &str) {
         self.proxy.until(|| {
             let output =
                 printed(&self.proxy.scratch, &format!("{words} --admin 127.0.0.1:{}", self.proxy.admin), &[]);
@@ -227,14 +246,14 @@ impl Resumed {
         });
     }
 
-    fn until_status(&self, field: &str, expected: &Value) {
+    pub(super) fn until_status(&self, field: &str, expected: &Value) {
         self.until_eq(
             || (field, self.proxy.status().pointer(field).cloned()),
             &(field, Some(expected.clone())),
         );
     }
 
-    fn until_eq<T: PartialEq + Debug>(&self, look: impl Fn() -> T, expected: &T) {
+    pub(super) fn until_eq<T: PartialEq + Debug>(&self, look: impl Fn() -> T, expected: &T) {
         self.proxy.until(|| match look() {
             found if found == *expected => Ok(()),
             found => Err(format!("found {found:?}, expected {expected:?}")),
@@ -251,7 +270,7 @@ impl Drop for Resumed {
 }
 
 /// What a new `read_committed` consumer gets, in the form of `clients.json`.
-fn records(client: &Client, topic: &str) -> Vec<Value> {
+pub(super) fn records(client: &Client, topic: &str) -> Vec<Value> {
     let all = client.records((topic, 0)).into_iter().map(|stored| {
         let [key, value] = [&stored.record.key, &stored.record.value]
             .map(|bytes| bytes.as_deref().map(String::from_utf8_lossy));
@@ -260,6 +279,9 @@ fn records(client: &Client, topic: &str) -> Vec<Value> {
     all.collect()
 }
 
-fn of_topic(records: &[Value], topic: &str) -> Vec<Value> {
-    records.iter().filter(|record| record[0] == topic).cloned().collect()
+/// In the order of their offsets.
+pub(super) fn of_topic(records: &[Value], topic: &str) -> Vec<Value> {
+    let mut own = Vec::from_iter(records.iter().filter(|record| record[0] == topic).cloned());
+    own.sort_by_key(|record| record[1].as_i64());
+    own
 }

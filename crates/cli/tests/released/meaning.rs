@@ -100,6 +100,7 @@ pub(crate) fn of(config: &Config) -> String {
         say("hold", &duration_text(failover.hold));
         say("catch_up", &duration_text(failover.catch_up));
         say("consumer_drain", &duration_text(failover.consumer_drain));
+        failover.unavailable_after.iter().for_each(|time| say("unavailable_after", &duration_text(*time)));
         say("replication", &main.replication.word());
         say("positions", &main.positions.word());
         if main.replication == Replication::Asynchronous {

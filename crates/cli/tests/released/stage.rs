@@ -1,7 +1,11 @@
 //! A case of `stored/` brought back to life: its files, and sandboxes with the ids, offsets, commits and copies that Kafka had.
 
 use super::{json, read};
-use crate::support::{BINARY, Proxy, Scratch, raw::Raw};
+use crate::support::{
+    BINARY, Proxy, Scratch,
+    raw::Raw,
+    transactions::{Version, Writer, call},
+};
 use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, STANDARD_NO_PAD},
@@ -10,7 +14,10 @@ use bytes::Bytes;
 use pointsman_core::config::{Bootstrap, Config, Replication};
 use pointsman_sandbox::{
     BrokerState, Cluster, ClusterSpec,
-    client::batch::{self, Record, Stamp},
+    client::{
+        Admin, ClientConfig,
+        batch::{self, Record, Stamp},
+    },
 };
 use pointsman_testkit::{etcd::Etcd, kafka::free_ports, process::wait_for};
 use pointsman_wire::Struct;
@@ -25,6 +32,11 @@ use tokio::{runtime::Handle, task::block_in_place};
 /// The group and the partition of `commit_of_billing`.
 pub(super) const GROUP: &str = "billing";
 pub(super) const ORDERS: (&str, i32) = ("orders", 0);
+
+pub(super) const JOURNAL: &str = "__pointsman-main-journal";
+
+/// Its first cluster is down. A transaction was open there, whose time-out has passed.
+const REPLAYED: &str = "synchronous-transaction-replayed";
 
 /// Whether the clusters have the copies of the state.
 #[derive(Clone, Copy, PartialEq)]
@@ -59,7 +71,11 @@ impl Stage {
             let spec = ClusterSpec { cluster_id, min_isr: 1, ..ClusterSpec::new(&cluster.name, 1) };
             let sandbox = Cluster::start(spec).await.expect("a sandbox");
             block_in_place(|| fill(&sandbox, &cluster.name, held, copies));
-            if clusters.is_empty() && case.to_string_lossy().ends_with("cluster-lost") {
+            if clusters.is_empty() && case.ends_with(REPLAYED) {
+                let admin = Admin::new(ClientConfig::new([sandbox.bootstrap()]));
+                admin.abort_transactions("ledger").await.expect("a marker");
+                sandbox.kill(0);
+            } else if clusters.is_empty() && case.to_string_lossy().ends_with("cluster-lost") {
                 sandbox.kill(0);
             }
             let Bootstrap::Static(servers) = &cluster.bootstrap else { panic!("expected a list of servers") };
@@ -221,6 +237,18 @@ fn fill(sandbox: &Cluster, name: &str, held: &Value, copies: Copies) {
             }
         }
     }
+    for (topic, partitions) in held["own_topics"].as_object().into_iter().flatten() {
+        if copies == Copies::Kept || topic == JOURNAL {
+            sandbox.create_topic(topic, list(partitions).len(), 1, &[]).expect("a topic");
+            for (index, stored) in (0..).zip(list(partitions)) {
+                let mut log = batches(stored);
+                if log.is_empty() && topic == JOURNAL {
+                    log = trimmed_data(&partitions[0]);
+                }
+                sandbox.restore(topic, index, &log).expect("a log");
+            }
+        }
+    }
     for record in list(&held["last_records"]) {
         let (topic, value) = (text(&record["topic"]), text(&record["value"]));
         if copies == Copies::Kept || !value.contains("\"checksum\"") {
@@ -238,16 +266,67 @@ fn fill(sandbox: &Cluster, name: &str, held: &Value, copies: Copies) {
             &json!({ "group": GROUP, "topic": ORDERS.0, "partition": ORDERS.1, "offset": offset, "metadata": metadata }),
         );
     }
+    reopen(sandbox, list(&held["transactions"]));
 }
 
-/// The files have no settings. The topic `config` was compacted.
+/// Where the files have no settings, the topic `config` was compacted.
 fn restore(sandbox: &Cluster, topic: &str, content: &Value) {
-    let settings = (topic == "config").then_some(("cleanup.policy", "compact"));
+    let settings = match content["settings"].as_object() {
+        Some(own) => Vec::from_iter(own.iter().map(|(name, value)| (name.as_str(), text(value)))),
+        None => Vec::from_iter((topic == "config").then_some(("cleanup.policy", "compact"))),
+    };
     let partitions = content["partitions"].as_u64().unwrap_or(1).try_into().expect("few");
-    sandbox.create_topic_with_id(topic, id(content), partitions, 1, settings.as_slice()).expect("a topic");
-    let batches =
-        list(&content["batches"]).iter().flat_map(|batch| STANDARD.decode(text(batch)).expect("base64"));
-    sandbox.restore(topic, &Vec::from_iter(batches)).expect("a log");
+    sandbox.create_topic_with_id(topic, id(content), partitions, 1, &settings).expect("a topic");
+    sandbox.restore(topic, 0, &batches(&content["batches"])).expect("a log");
+}
+
+/// The bytes of a list of batches in base64.
+pub(super) fn batches(stored: &Value) -> Vec<u8> {
+    list(stored).iter().flat_map(|batch| STANDARD.decode(text(batch)).expect("base64")).collect()
+}
+
+/// No batch shows where the data of a trimmed journal end. An unused record puts that end where the last seal of the index has it.
+fn trimmed_data(index: &Value) -> Vec<u8> {
+    let entries = batch::decode(&batches(index).into(), 0).expect("batches").records;
+    let end = entries.iter().rev().find_map(|stored| {
+        let entry: Value = serde_json::from_slice(stored.record.value.as_deref()?).ok()?;
+        list(&entry["seal"]["data"]).last()?["end"].as_i64()
+    });
+    let Some(end @ 1..) = end else { return Vec::new() };
+    let mut unused = batch::encode(&[Record::now(None, None)], Stamp::NONE).to_vec();
+    unused[..8].copy_from_slice(&(end - 1).to_be_bytes());
+    unused
+}
+
+/// The producer id and epoch of a transaction.
+pub(super) fn identity(open: &Value) -> (i64, i16) {
+    serde_json::from_value(open["producer"].clone()).expect("an id and an epoch")
+}
+
+/// Tells the coordinators of the transactions whose batches the logs have. A sandbox gives out producer ids in order, as it did for the release.
+fn reopen(sandbox: &Cluster, transactions: &[Value]) {
+    for open in transactions {
+        let (mut raw, name) = (Raw::new(sandbox.addresses()[0], None), text(&open["name"]));
+        raw.call(10, 2, &Struct::new().with("Key", name).with("KeyType", 1)).expect("a coordinator");
+        let mut writer = Writer::new(raw, name, Version::One);
+        assert_eq!((writer.id, writer.epoch), identity(open), "{name}");
+        for topic in list(&open["topics"]) {
+            assert_eq!(writer.add(text(topic)), 0, "{name}");
+        }
+        if let Some(pending) = open["commit_of_billing"].as_object() {
+            let partition = Struct::new()
+                .with("CommittedOffset", pending["offset"].as_i64())
+                .with("CommittedMetadata", text(&pending["metadata"]));
+            let topic = Struct::new().with("Name", ORDERS.0).with("Partitions", vec![partition]);
+            let request = writer.request().with("GroupId", GROUP);
+            assert_eq!(call(&mut writer.client, (25, 3), &request).0, 0, "{name}");
+            assert_eq!(
+                call(&mut writer.client, (28, 2), &request.with("Topics", vec![topic])).0,
+                0,
+                "{name}"
+            );
+        }
+    }
 }
 
 /// The id of a topic, from either alphabet of base64.

@@ -85,7 +85,7 @@ impl Client {
     }
 
     /// Sends one batch once, and returns its error code.
-    pub(super) fn try_write(&self, (topic, index): Partition<'_>, words: &str) -> i16 {
+    pub(crate) fn try_write(&self, (topic, index): Partition<'_>, words: &str) -> i16 {
         let partition = Struct::new().with("Index", index).with("Records", batch(words, Stamp::NONE));
         let request = patient()
             .with("Acks", -1)
@@ -309,7 +309,7 @@ impl Client {
     }
 
     /// The settings that a topic has itself, as sorted words `name=value`.
-    pub(super) fn overrides(&self, topic: &str) -> String {
+    pub(crate) fn overrides(&self, topic: &str) -> String {
         let answer = self.call(DESCRIBE_CONFIGS, &resource(topic, "ConfigurationKeys", Value::Null));
         let all = answer.structs("Results").flat_map(|topic| topic.structs("Configs"));
         let own = all.filter(|setting| setting.int("ConfigSource") == 1);

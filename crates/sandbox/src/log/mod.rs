@@ -53,6 +53,7 @@ impl ReplicaLog {
             batches = &batches[batch.bytes.len()..];
             log.push(batch);
         }
+        log.start = log.batches.front().map_or(0, |batch| batch.base);
         log.high_watermark = log.end;
         Some(log)
     }

@@ -1,0 +1,8 @@
+admin: { listen: 127.0.0.2:16323 }
+state: { file: state.json }
+readiness: { canary: true }
+clusters:
+  a1: { bootstrap_servers: [127.0.0.1:46801], health: { timeout: 30s } }
+  a2: { bootstrap_servers: [127.0.0.1:37627], health: { timeout: 30s } }
+virtual_clusters:
+  main: { listen: 127.0.0.2:16322, advertise: 127.0.0.1, usage: true, failover: { failback: manual }, replication: synchronous, chain: [a1, a2], copy: { synchronous: { timeout: 15s } } }
