@@ -61,6 +61,8 @@ pub enum Kind {
     NeedlessFailover,
     /// A destroyed cluster has taken more records with it than Pointsman had called uncopied.
     Unannounced,
+    /// A write was acknowledged while no standby ran, although its owner has chosen a refusal.
+    Unrefused,
     /// A record has left the last cluster that had it, before its owner gave it up.
     Vanished,
     /// A cluster lacked a record while the verdict was green, and Pointsman has had the time to notice.
@@ -125,6 +127,7 @@ impl Kind {
             Self::Unprotected => (Class::Fault, "records acknowledged without their copy"),
             Self::NeedlessFailover => (Class::Fault, "failovers without a reason"),
             Self::Unannounced => (Class::Fault, "losses above what was announced"),
+            Self::Unrefused => (Class::Fault, "writes acknowledged without a standby"),
             Self::Vanished => (Class::Fault, "records gone before their retention"),
             Self::FalseGreen => (Class::Fault, "records missing under a green verdict"),
             Self::DeletedRead => (Class::Fault, "deleted records consumed"),

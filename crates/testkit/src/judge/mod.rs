@@ -11,6 +11,7 @@ mod outage;
 mod partition;
 pub mod promises;
 mod reader;
+mod refusal;
 #[cfg(test)]
 mod tests;
 mod windows;
@@ -270,7 +271,9 @@ impl<'a> Evidence<'a> {
         match error.is_fatal {
             _ if self.allows_any_error(error.at) => Kind::ApplicationError,
             true => Kind::Dead,
-            false if self.allows_error(effect, error.at) => Kind::ApplicationError,
+            false if self.allows_error(effect, error.at) || self.is_refusal(effect, error.at) => {
+                Kind::ApplicationError
+            }
             false => Kind::UnexpectedError,
         }
     }

@@ -2,6 +2,7 @@
 
 mod custody;
 mod ends;
+mod refusal;
 
 use super::Kind::*;
 use super::*;
@@ -157,6 +158,16 @@ fn order_counts_for_each_key_and_for_first_deliveries() {
     let swapped = || log("aa", &[1, 0]).writer(|w| w.is_idempotent = false);
     assert_eq!(swapped().event(Event::Connections, 0, 0).found(), [RetryOutOfOrder]);
     assert_eq!(swapped().event(Event::Connections, 50, 50).found(), [OutOfOrder]);
+}
+
+#[test]
+fn a_table_may_get_an_allowed_duplicate_whose_first_instance_is_compacted() {
+    let resent = || {
+        let day = table("aa", &[1, 0, 1]).reader(|r| (r.reads[1].offset, r.reads[2].offset) = (2, 3));
+        day.event(Event::Switch, 0, 10)
+    };
+    assert_eq!(resent().event(Event::Connections, 0, 10).found(), [Late, Repeated]);
+    assert_eq!(resent().found(), [OutOfOrder, Duplicate]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, writer: &Writer) -> Verdict {
     }
     for write in &writer.writes {
         let flight = write.flight(write.sent);
-        if evidence.is_too_long(&flight, Duration::ZERO) {
+        if evidence.is_too_long(&evidence.unrefused(&flight), Duration::ZERO) {
             verdict.add(Kind::Silence, || format!("{} was in flight at {flight:.1?}", write.id));
         }
     }
@@ -28,6 +28,7 @@ pub(super) fn judge(evidence: &Evidence<'_>, writer: &Writer) -> Verdict {
                 .add(Kind::Uncopied, || format!("{} of {:.1?}, at {:.1?}", write.id, write.sent, copied.at));
         }
     }
+    super::refusal::judge(evidence, writer, &mut verdict);
     super::custody::judge(evidence, writer, &mut verdict);
     verdict
 }
@@ -64,6 +65,13 @@ fn overdue<'a>(evidence: &Evidence<'_>, writer: &'a Writer, copied: &Copied) -> 
     let was_destroyed = |write| {
         evidence.outages.iter().any(|outage| outage.time.start < copied.at && outage.has_destroyed(write))
     };
+    // A chain of three is also looked at while one of its clusters is away.
+    let is_away = |write| {
+        let mut outages = evidence.outages.iter();
+        outages.any(|outage| {
+            outage.time.start < copied.at && copied.at < outage.time.end && outage.may_withhold(write)
+        })
+    };
     // Only a destroyed or damaged cluster takes copies with it.
     let losses = topic.incidents.iter().filter(|incident| incident.loss.is_some_and(|loss| loss.is_final));
     let destroyed = losses.map(|incident| incident.time.start).filter(|at| *at < copied.at).max();
@@ -74,5 +82,6 @@ fn overdue<'a>(evidence: &Evidence<'_>, writer: &'a Writer, copied: &Copied) -> 
         .filter(|write| {
             write.acknowledged().is_some_and(|at| was_copied(write) || had_time(at)) && !was_destroyed(write)
         })
+        .filter(|write| !is_away(write))
         .collect()
 }

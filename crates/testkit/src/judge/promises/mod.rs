@@ -49,6 +49,8 @@ pub enum Event {
     Switch,
     /// The active cluster is lost, and a standby takes over.
     Failover,
+    /// The cluster of a failover hangs, and the probes are as patient as `init` makes them.
+    Hang,
     /// A lost cluster returns, or an empty one replaces it.
     Return,
     /// In a mesh, the chain that coordinates the groups loses a cluster or gets it back.
@@ -81,6 +83,8 @@ pub enum Event {
     Unprotected,
     /// A standby is down.
     Standby,
+    /// With `without_standby: refuse`, only one cluster of the chain runs. It ends when another one starts.
+    Refusal,
     /// The active cluster is lost, and no other may take over.
     Unavailable,
     /// The owner changes the retention of a topic, or the default of all clusters. A standby may refuse that.
@@ -178,6 +182,8 @@ pub enum Effect {
     SynchronousPause(u64),
     /// Readers pause for as long as the event lasts.
     ReadersWait,
+    /// No write is acknowledged during the event. Writers then wait for so many seconds, and for the end of open transactions.
+    Refused(u64),
     /// Groups pause for their session timeout.
     Session,
     /// The copy and the late records of a topic wait for the timeout of its transactions.

@@ -99,6 +99,7 @@ impl Event {
         match self {
             Self::Switch => "a planned switch happens",
             Self::Failover => "a failover happens",
+            Self::Hang => "the active cluster hangs, with the [`health` of `init`](failover.md#short-stalls)",
             Self::Return => "a cluster returns",
             Self::HomeChain => "the [home chain](mesh.md) of a group loses or regains a cluster",
             Self::Migration => "a topic is migrated",
@@ -117,6 +118,7 @@ impl Event {
             }
             Self::Unprotected => "a failover meets a synchronous topic that is not in sync: that topic",
             Self::Standby => "a standby fails",
+            Self::Refusal => "no standby runs, with `without_standby: refuse`",
             Self::Unavailable => "no cluster can serve",
             Self::Retention => "you change a retention, or its default on all clusters",
             Self::Deletion => "you delete records or a topic",
@@ -170,6 +172,11 @@ impl Effect {
             }
             Self::Lasts => "its length",
             Self::Pause(seconds) => return format!("{seconds} s"),
+            Self::Refused(seconds) => {
+                return format!(
+                    "for producers its length + {seconds} s + `transaction.timeout.ms` of open transactions"
+                );
+            }
             Self::Session => "`session.timeout.ms` for groups",
             Self::History => "the outage for readers of its records",
             Self::CopiedAgain => "second copies, until they are made again",

@@ -136,6 +136,7 @@ pub(super) const ROWS: &[Promise] = &[
         ..FAILOVER
     },
     PASSTHROUGH,
+    Promise { event: Event::Hang, paused: &[Pause(9), Other("that of the failover")], ..NOTHING },
     Promise {
         event: Event::Return,
         modes: &[Synchronous, Asynchronous],
@@ -152,6 +153,7 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Standby, modes: &[Synchronous], paused: &[Pause(5)], ..NOTHING },
     Promise { event: Event::Standby, modes: &[Asynchronous], ..NOTHING },
     Promise { event: Event::Standby, paused: &[Lasts], ..NOTHING },
+    Promise { event: Event::Refusal, errors: &[Abort, ProducerError], paused: &[Refused(5)], ..NOTHING },
     Promise { event: Event::Replication, lost: &[NoCopyYet], repeated: &[ValuesAgain], ..NOTHING },
     Promise {
         event: Event::HomeChain,
