@@ -49,6 +49,10 @@ pub(crate) struct Applications {
     rewrites: Arc<Mutex<Vec<Write>>>,
     /// The transactional producer ignores the answer to its next commit.
     loses_answer: Arc<AtomicBool>,
+    /// Whether it commits its next transaction, if that is not left to chance.
+    next_outcome: Arc<Mutex<Option<bool>>>,
+    /// What a further member of each group needs.
+    groups: Mutex<Vec<(ConsumerConfig, Notes)>>,
     pace: watch::Sender<Pace>,
     /// The records in flight.
     deliveries: TaskTracker,
@@ -95,6 +99,8 @@ impl Applications {
             names: Vec::new(),
             rewrites: Arc::default(),
             loses_answer: Arc::default(),
+            next_outcome: Arc::default(),
+            groups: Mutex::default(),
             pace: watch::Sender::new(Pace::BurstUntil(Duration::ZERO)),
             deliveries: TaskTracker::new(),
         }
@@ -191,6 +197,7 @@ impl Applications {
             validates: strands || (notes.topic + notes.client).is_multiple_of(2),
             ..defaults
         };
+        lock(&self.groups).extend((members > 0).then(|| (config.clone(), notes.clone())));
         let all = Vec::from_iter(0..i32::from(topic.partitions));
         for _ in 0..members.max(1) {
             let (config, all, notes) = (config.clone(), all.clone(), notes.clone());
@@ -199,6 +206,14 @@ impl Applications {
                     if members == 0 { Consumer::assign(config, &all) } else { Consumer::start(config) };
                 notes.consume(consumer, strands).await;
             });
+        }
+    }
+
+    /// Starts a further member of each group.
+    pub(crate) fn add_members(&self, machine: &mut Machine) {
+        let strands = self.setup.strands_records();
+        for (config, notes) in lock(&self.groups).clone() {
+            machine.spawn(READERS, async move { notes.consume(Consumer::start(config), strands).await });
         }
     }
 
@@ -309,6 +324,12 @@ impl Topic {
     fn write(&self, writer: &str, number: usize) -> Write {
         let leads = KEY_LEADS.len();
         let key = if self.is_table { number / leads + KEY_LEADS[number % leads] } else { number % KEYS };
+        // In a wide topic the keys lie far apart, and one of them gives way to records that wake idle partitions.
+        let key = match usize::from(self.partitions) / KEYS {
+            stride if self.is_table || stride < 2 => key,
+            stride if key == 0 => number * (stride + 1),
+            stride => key * stride,
+        };
         Write {
             id: format!("{writer}#{number}"),
             key: format!("{writer}/{key}"),

@@ -1,5 +1,6 @@
 //! Days with a name and fixed steps. Unlike a seed, a case still has its events after the code has changed. The seed draws only the rest.
 
+mod races;
 mod sites;
 
 use crate::{
@@ -29,7 +30,10 @@ const MIGRATE: Step = Step::of(Event::Migrate);
 const REPLICATE: Step = Step::of(Event::Replicate);
 const EXPIRE: Step = change(Change::Retention(At::Active, SHORT));
 const RESTART: Fault = Fault::Restart { instance: 0, down: Duration::ZERO };
+const CRASH: Fault = Fault::Crash { instance: 0, down: Duration::ZERO };
 const CUT: Fault = Fault::Cut { percent: 100 };
+/// Pointsman logs that when another cluster is active.
+const SWITCHED: &str = "switch: ";
 const JOINS_AND_SWITCHES: &[Step] = &[
     JOIN.pause(170),
     JOIN.pause(170),
@@ -45,11 +49,7 @@ const JOINS_AND_SWITCHES: &[Step] = &[
 /// Coincidences that drawn steps seldom have. Each has to pass.
 const RARE: &[Case] = &[
     case("switch-while-members-join", plain, JOINS_AND_SWITCHES),
-    case(
-        "switch-during-a-rebalance",
-        |usual| Setup { is_replicated: false, ..plain(usual) },
-        JOINS_AND_SWITCHES,
-    ),
+    case("switch-without-a-copy-while-members-join", uncopied, JOINS_AND_SWITCHES),
     case("destroyed-for-good", plain, &[DESTROY]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
@@ -154,6 +154,20 @@ const RARE: &[Case] = &[
     case("scattered-twice", one_log, &[SWITCH, SWITCH, REPLICATE, QUIET]),
     case("scattered-and-excluded", one_log, &[SWITCH, REPLICATE, Step::of(Event::Exclude), SWITCH]),
     case("group-reads-a-standby", plain, &[change(Change::ReadStandby)]),
+];
+
+/// Two standbys, many partitions, and the keys of the recommended set-up. Each has to pass.
+const WIDE: &[Case] = &[
+    case("two-of-three-are-destroyed", three, &[DESTROY, DESTROY]),
+    case("switch-while-one-of-three-is-away", three, &[KILL, SWITCH, RETURN]),
+    case("writes-wait-for-a-standby", refusing, &[KILL.pause(4_000), RETURN]),
+    case("writes-go-on-with-a-second-standby", |usual| three(refusing(usual)), &[KILL.pause(15_000), RETURN]),
+    case(
+        "hang-with-patient-probes",
+        |usual| Setup { is_patient: true, ..plain(usual) },
+        &[lose(Ending::Hangs), RETURN],
+    ),
+    case("thousand-partitions", |usual| Setup { partitions: 1_001, ..plain(usual) }, &[SWITCH, DESTROY]),
 ];
 
 /// One for each change on the clusters. Each has to pass.
@@ -277,7 +291,7 @@ const PARTIAL: &[Case] = &[
     case("silent-site", |usual| patient(usual, 1).with_peers(false), &[lose(Ending::SilentSite), RETURN]),
 ];
 
-/// Planted faults, and those that Pointsman still has. `tests/seeds.rs` says what the judge has to find in each.
+/// Planted faults, and the [known](crate::known) ones. `tests/seeds.rs` says what the judge has to find in a planted one.
 const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),
@@ -289,21 +303,27 @@ const FAILING: &[Case] = &[
         |usual| Setup { is_replicated: false, latency: Duration::from_millis(10), ..plain(usual) },
         &[SWITCH, KILL.fault(70, RESTART), RETURN.pause(80), KILL.fault(700, RESTART).pause(1_700), RETURN],
     ),
+    case("switch-during-a-rebalance", uncopied, &[SWITCH.fault_at(SWITCHED, 0, Fault::Join)]),
+    case(
+        "shared-cluster-is-replaced-after-a-migration",
+        |usual| Setup { chains: setup::SHARING[0].iter().map(|chain| &chain[..]).collect(), ..plain(usual) },
+        &[MIGRATE, SWITCH, DESTROY, RETURN.pause(8_000)],
+    ),
+    case(
+        "failover-right-after-a-stray-write",
+        plain,
+        &[SWITCH, Step::of(Event::Stray { is_resent: true }).pause(50), lose(Ending::Sudden)],
+    ),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
     case(
         "switch-points-fail-over-and-back",
         switch_points,
-        &[
-            KILL.fault(100, Fault::Crash { instance: 0, down: Duration::ZERO }).pause(500),
-            RETURN.pause(500),
-            KILL,
-            RETURN,
-        ],
+        &[KILL.fault(100, CRASH).pause(500), RETURN.pause(500), KILL, RETURN],
     ),
 ];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
-    RARE.iter().chain(WORLD).chain(PARTIAL).chain(FAILING).chain(sites::ALL)
+    RARE.iter().chain(races::ALL).chain(WIDE).chain(WORLD).chain(PARTIAL).chain(FAILING).chain(sites::ALL)
 }
 
 impl Case {
@@ -333,6 +353,18 @@ const fn case(name: &'static str, setup: fn(Setup) -> Setup, steps: &'static [St
 
 fn plain(usual: Setup) -> Setup {
     Setup { has_transactions: false, ..usual }
+}
+
+fn uncopied(usual: Setup) -> Setup {
+    Setup { is_replicated: false, ..plain(usual) }
+}
+
+fn three(usual: Setup) -> Setup {
+    Setup { chains: vec![&setup::THREE[..]], ..plain(usual) }
+}
+
+fn refusing(usual: Setup) -> Setup {
+    Setup { synchronous: Some(Synchronous::Clean), refuses_without_standby: true, ..plain(usual) }
 }
 
 fn world(usual: Setup) -> Setup {
@@ -387,5 +419,10 @@ impl Step {
 
     const fn fault(self, after_ms: u64, fault: Fault) -> Self {
         Self { fault: Some((Duration::from_millis(after_ms), fault)), ..self }
+    }
+
+    /// The time counts from the first line of the step's log with this text.
+    const fn fault_at(self, cue: &'static str, after_ms: u64, fault: Fault) -> Self {
+        Self { cue: Some(cue), ..self.fault(after_ms, fault) }
     }
 }

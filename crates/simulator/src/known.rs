@@ -33,9 +33,12 @@ pub(crate) const ALL: &[Known] = &[
     known("peers-are-cut-after-a-failover", 0..8, Kind::Dead),
     known("refuse-waits-for-a-transaction", 0..8, Kind::Unserved),
     known("instance-keeps-its-clients", 0..2, Kind::Unserved),
-    known("old-cluster-fails-after-a-switch", 0..500, Kind::Reread),
-    known("failover-before-a-group-goes-back", 0..500, Kind::Duplicate),
-    known("switch-points-fail-over-and-back", 0..500, Kind::Reread),
+    known("old-cluster-fails-after-a-switch", 0..5, Kind::Reread),
+    known("shared-cluster-is-replaced-after-a-migration", 0..5, Kind::Uncopied),
+    known("failover-right-after-a-stray-write", 0..5, Kind::Duplicate),
+    known("switch-during-a-rebalance", 0..10, Kind::Reread),
+    known("failover-before-a-group-goes-back", 7..200, Kind::Duplicate),
+    known("switch-points-fail-over-and-back", 0..5, Kind::Reread),
 ];
 
 static MET: OnceLock<Met> = OnceLock::new();

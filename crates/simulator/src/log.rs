@@ -11,12 +11,15 @@ use tracing::Level;
 /// A log is unsound, Pointsman cannot use a response, a client cannot, or a task has panicked. Clients reconnect and hide these.
 const FAULTS: [&str; 4] = ["breaks an invariant", "bad_response", "unexpected answer of", "panicked"];
 
-static LOG: Mutex<Log> = Mutex::new(Log { process: String::new(), is_shown: false, faults: Vec::new() });
+static LOG: Mutex<Log> =
+    Mutex::new(Log { process: String::new(), is_shown: false, missing: Vec::new(), faults: Vec::new() });
 
 struct Log {
     /// The process that runs.
     process: String,
     is_shown: bool,
+    /// The texts that have yet to be logged.
+    missing: Vec<&'static str>,
     faults: Vec<String>,
 }
 
@@ -45,6 +48,10 @@ pub(crate) fn as_process(name: &str, run: impl FnOnce()) {
 
 pub(crate) fn note(text: &str) {
     let mut log = log();
+    // The simulator's own lines quote the steps.
+    if !log.process.is_empty() {
+        log.missing.retain(|expected| !text.contains(expected));
+    }
     let is_fault = FAULTS.iter().any(|fault| text.contains(fault));
     if !is_fault && !log.is_shown {
         return;
@@ -57,6 +64,16 @@ pub(crate) fn note(text: &str) {
     if is_fault {
         log.faults.push(line);
     }
+}
+
+/// Looks for a text in all further lines of the simulated processes.
+pub(crate) fn expect(text: &'static str) {
+    log().missing.push(text);
+}
+
+/// Whether a text is expected, and no line has had it yet.
+pub(crate) fn is_missing(text: &str) -> bool {
+    log().missing.contains(&text)
 }
 
 /// The first line that fails the seed.

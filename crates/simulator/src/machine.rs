@@ -85,6 +85,12 @@ impl Machine {
         while self.next_turn(deadline) {}
     }
 
+    /// Runs all processes until a turn has made a condition true, or for `limit`.
+    pub(crate) fn run_until(&mut self, limit: Duration, is_done: impl Fn() -> bool) {
+        let deadline = sys::now() + limit;
+        while !is_done() && self.next_turn(deadline) {}
+    }
+
     /// Stops a process for a time, as SIGSTOP does. Zero lets it continue.
     pub(crate) fn freeze(&mut self, process: &str, time: Duration) {
         if let Some(process) = self.processes.get_mut(process) {

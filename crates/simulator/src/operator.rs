@@ -6,7 +6,7 @@ use crate::{
     machine::Task,
     requests::Request,
     setup::{self, Synchronous},
-    stage::{PATIENCE, Stage},
+    stage::{PATIENCE, Stage, process},
     sys,
 };
 use pointsman_sandbox::client::{Admin, ClientError, batch::Record, connection::Connection};
@@ -71,6 +71,14 @@ impl Stage {
         })
     }
 
+    /// The instance that leads the fleet.
+    pub(crate) fn leader(&mut self) -> Result<usize, String> {
+        let leader = self.get(0, "/v1/status")?["fleet"]["leader"].take();
+        (0..self.setup.instances)
+            .find(|instance| leader == process(*instance))
+            .ok_or_else(|| "no leader".into())
+    }
+
     /// The active cluster of each chain.
     pub(crate) fn actives(&mut self) -> Result<Vec<&'static str>, String> {
         (0..self.setup.chains.len()).map(|chain| self.active(chain)).collect()
@@ -86,14 +94,17 @@ impl Stage {
         })
     }
 
-    /// Waits until Pointsman says that every copy follows, and that a synchronous chain is protected. The judge checks that.
+    /// Waits until Pointsman says that every copy to a running standby follows, and that a synchronous chain is protected. The judge checks that.
     pub(crate) fn await_ready(&mut self) -> Result<(), String> {
         self.poll(|stage| {
             let (report, status) = (stage.get(0, REPLICATION)?, stage.get(0, "/v1/status")?);
-            let mut topics = items(&report["standbys"]).flat_map(|standby| items(&standby["topics"]));
+            let is_running =
+                |standby: &&Value| !stage.is_lost(standby["cluster"].as_str().unwrap_or_default());
+            let standbys = Vec::from_iter(items(&report["standbys"]).filter(is_running));
+            let mut topics = standbys.iter().flat_map(|standby| items(&standby["topics"]));
             if let Some(topic) = topics.find(|topic| topic["state"] != "following") {
                 Err(format!("the copy of {} is {}: {}", topic["topic"], topic["state"], topic["reason"]))
-            } else if items(&report["standbys"]).any(|standby| standby["commits_age_seconds"].is_null()) {
+            } else if standbys.iter().any(|standby| standby["commits_age_seconds"].is_null()) {
                 Err("the commits are not copied".into())
             } else if stage.setup.has_world && report["standbys"][0]["ready"] != true {
                 Err(format!("the standby is not ready: {}", report["standbys"][0]["topics"]))
@@ -155,17 +166,19 @@ impl Stage {
         })
     }
 
-    /// Waits until every cluster has quorum, and none is left out.
+    /// Waits until every running cluster has quorum, and none of them is left out.
     pub(crate) fn await_complete(&mut self) -> Result<(), String> {
         self.poll(|stage| {
             (0..stage.setup.instances).try_for_each(|instance| {
                 let status = stage.get(instance, "/v1/status")?;
                 let mut shown = stage.setup.clusters().map(|name| stage.setup.shown(name));
                 let has_quorum = shown.all(|name| {
-                    items(&status["clusters"]).any(|of| of["name"] == name && of["quorum"] == true)
+                    stage.is_lost(&name)
+                        || items(&status["clusters"]).any(|of| of["name"] == name && of["quorum"] == true)
                 });
                 let is_whole = |chain: &Value| {
-                    chain["active"].is_string() && items(&chain["one_log"]["left_out"]).count() == 0
+                    let is_lost = |name: &Value| name.as_str().is_some_and(|name| stage.is_lost(name));
+                    chain["active"].is_string() && items(&chain["one_log"]["left_out"]).all(is_lost)
                 };
                 (has_quorum && chains(&status).all(is_whole))
                     .then_some(())

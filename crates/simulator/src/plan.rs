@@ -3,6 +3,7 @@
 use crate::{
     applications::READERS,
     change::{At, Change, LONG, SHORT},
+    known,
     setup::{Setup, TOMBSTONES},
 };
 use pointsman_testkit::{rng::Rng, sites::written::Written};
@@ -10,13 +11,17 @@ use std::time::Duration;
 
 /// The longest [`Fault::Stall`]. It is too short to look like an outage.
 pub(crate) const STALL_MS: usize = 700;
+/// By then groups have followed a move and committed, and the copier has found a stray write.
+const SETTLED_WITHIN: Duration = Duration::from_secs(4);
 pub(crate) const SWITCH: Event = Event::Switch { chain: 0, strays: false };
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
     pub(crate) event: Event,
-    /// It strikes this long after the event has begun.
+    /// It strikes this long after the event has begun, or after the cue.
     pub(crate) fault: Option<(Duration, Fault)>,
+    /// The fault waits until a process logs this text.
+    pub(crate) cue: Option<&'static str>,
     /// The standbys refuse copies for this time, from just before the event.
     pub(crate) lag: Option<Duration>,
     /// The time until the next step.
@@ -31,6 +36,10 @@ pub(crate) enum Event {
     Switch {
         chain: usize,
         strays: bool,
+    },
+    /// Only that write, after an earlier switch.
+    Stray {
+        is_resent: bool,
     },
     /// The active cluster fails.
     Lose {
@@ -62,6 +71,10 @@ pub(crate) enum Event {
     Sleep(&'static str, Duration),
     /// The producer does not get the answer to its next commit, and sends that again a little later.
     LoseCommitAnswer,
+    /// Ends when a slow transaction has all its records. Its producer then commits it, or aborts it.
+    OpenTransaction {
+        commits: bool,
+    },
     /// The active cluster ends transactions, and answers with an error that clients retry.
     HideOutcomes,
     /// A topic gets its first records, and the standby refuses just the first batch of their copy.
@@ -77,6 +90,8 @@ pub(crate) enum Event {
     /// The topic `orders` gets `LogAppendTime`.
     AppendTime,
     World(Change),
+    /// The day fails unless a process has logged this text. So a case notices when it has lost its situation.
+    Logged(&'static str),
     /// A fault of which the judge is not told, and that it has to find.
     Plant(Plant),
     /// Cuts between three sites, and their end.
@@ -156,12 +171,16 @@ pub(crate) enum Fault {
     LoseEtcd(Duration),
     /// One of three brokers is down for this time.
     KillBroker(Duration),
+    /// The instance that leads the fleet when the step begins restarts.
+    RestartLeader,
+    /// A further member joins each group. That is no event for the judge.
+    Join,
 }
 
 impl Step {
     /// Without a fault.
     pub(crate) const fn of(event: Event) -> Self {
-        Self { event, fault: None, lag: None, pause: Duration::from_secs(2) }
+        Self { event, fault: None, cue: None, lag: None, pause: Duration::from_secs(2) }
     }
 
     pub(crate) const fn pause(self, ms: u64) -> Self {
@@ -196,29 +215,48 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     steps
 }
 
-/// These orders of events often fail, and would bury new findings. Each has a [case](crate::cases). Delete its lines with its fault.
+/// These orders of events often meet a [known fault](known), and would bury new findings. Delete the lines of a fault with it.
 fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
-    // A replacement that another chain uses too gets no records from before a migration.
-    let (last, migration) =
-        (steps.len().saturating_sub(1), steps.iter().position(|step| matches!(step.event, Event::Migrate)));
-    for step in &mut steps[migration.filter(|_| setup.shares_clusters()).unwrap_or(last)..last] {
-        if let Event::Lose { ending: ending @ Ending::Destroyed, .. } = &mut step.event {
-            *ending = Ending::Killed;
+    if setup.shares_clusters() && known::avoids("shared-cluster-is-replaced-after-a-migration") {
+        let last = steps.len().saturating_sub(1);
+        for step in steps[..last].iter_mut().skip_while(|step| step.event != Event::Migrate) {
+            if let Event::Lose { ending: ending @ Ending::Destroyed, .. } = &mut step.event {
+                *ending = Ending::Killed;
+            }
         }
     }
-    // `old-cluster-fails-after-a-switch`, `failover-before-a-group-goes-back`
+    if known::avoids("old-cluster-fails-after-a-switch") {
+        // An automatic failback can follow any step.
+        let may_switch = |event| {
+            setup.fails_back
+                || matches!(event, Event::Switch { .. } | Event::Migrate | Event::Partition { .. })
+        };
+        keep_apart(steps, may_switch, |event| matches!(event, Event::LoseStandby { .. }));
+    }
+    if known::avoids("failover-right-after-a-stray-write") {
+        let strays = |event| matches!(event, Event::Switch { strays: true, .. });
+        keep_apart(steps, strays, |event| matches!(event, Event::Lose { .. }));
+    }
+    if setup.is_one_log && !setup.is_replicated && known::avoids("failover-before-a-group-goes-back") {
+        keep_apart(steps, |event| event == Event::Return, |event| matches!(event, Event::Lose { .. }));
+    }
+    if setup.strands_records() && known::avoids("switch-points-fail-over-and-back") {
+        for at in (0..steps.len()).rev() {
+            if let Event::Switch { chain, .. } | Event::Lose { chain, .. } = steps[at].event {
+                steps.insert(at, Step::of(Event::Outgrow { chain }).pause(0));
+            }
+        }
+    }
+}
+
+/// Lengthens pauses until [`SETTLED_WITHIN`] lies between each event of the first kind and the next of the second.
+fn keep_apart(steps: &mut [Step], is_first: impl Fn(Event) -> bool, is_second: impl Fn(Event) -> bool) {
+    let mut missing = Duration::ZERO;
     for at in 1..steps.len() {
-        let goes_back =
-            setup.is_one_log && !setup.is_replicated && matches!(steps[at - 1].event, Event::Return);
-        if matches!((steps[at].event, goes_back), (Event::LoseStandby { .. }, _) | (Event::Lose { .. }, true))
-        {
-            steps[at - 1].pause += Duration::from_secs(4);
-        }
-    }
-    // `switch-points-fail-over-and-back`
-    for at in (0..steps.len()).rev().filter(|_| setup.strands_records()) {
-        if let Event::Switch { chain, .. } | Event::Lose { chain, .. } = steps[at].event {
-            steps.insert(at, Step::of(Event::Outgrow { chain }).pause(0));
+        let (next, step) = (steps[at].event, &mut steps[at - 1]);
+        missing = if is_first(step.event) { SETTLED_WITHIN } else { missing }.saturating_sub(step.pause);
+        if is_second(next) {
+            step.pause += std::mem::take(&mut missing);
         }
     }
 }
@@ -325,11 +363,26 @@ fn draw_episode(event: Event, setup: &Setup, rng: &mut Rng) -> Vec<Step> {
             if matches!(event, Event::LoseStandby { .. }) {
                 steps.push(draw_step(Event::Join, setup, rng));
             }
+            if setup.has_three() {
+                steps.extend(draw_during_outage(setup, rng));
+            }
             steps.push(draw_step(Event::Return, setup, rng));
         }
         _ => {}
     }
     steps
+}
+
+/// What a chain of three meets while one of its clusters is away.
+fn draw_during_outage(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let events = match rng.below(8) {
+        0 | 1 => vec![Event::Lose { chain: 0, ending: Ending::Killed }, Event::Return],
+        2 => vec![Event::Lose { chain: 0, ending: Ending::Destroyed }, Event::Return],
+        3 => vec![Event::LoseStandby { chain: 0 }, Event::Return],
+        4 => vec![SWITCH],
+        _ => Vec::new(),
+    };
+    events.into_iter().map(|event| draw_step(event, setup, rng)).collect()
 }
 
 fn draw_step(event: Event, setup: &Setup, rng: &mut Rng) -> Step {
@@ -348,7 +401,7 @@ fn draw_step(event: Event, setup: &Setup, rng: &mut Rng) -> Step {
         2 => rng.ms(6_000, 8_000),
         _ => setup.scaled(rng.ms(1_000, 7_000)),
     };
-    Step { event, fault, lag, pause }
+    Step { event, fault, cue: None, lag, pause }
 }
 
 fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
@@ -365,6 +418,8 @@ fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
             10..13 if setup.shares_clusters() && rng.chance(70) => Event::Migrate,
             10 => Event::Create,
             11 => Event::Grow,
+            // An automatic failback may leave the cluster meanwhile.
+            12 if setup.is_patient && !setup.fails_back => Event::StandStill,
             12 | 13 => Event::Quiet,
             14 if !setup.strands_records() => Event::Reset,
             15 | 16 if setup.can_destroy() => Event::Lose { chain, ending: Ending::Destroyed },

@@ -1,5 +1,6 @@
 //! The course of a day: which applications run, what each event does, and what the judge finds.
 
+mod cues;
 mod evidence;
 mod outages;
 mod partial;
@@ -11,9 +12,9 @@ use crate::{
     applications::{Applications, READERS, Topic},
     log, observer,
     peers::Trial,
-    plan::{Event, Fault, Plant, STALL_MS, Step},
+    plan::{Ending, Event, Fault, Plant, STALL_MS, Step},
     requests::Request,
-    setup::Setup,
+    setup::{PARTITIONS, Setup},
     stage::{PATIENCE, Stage},
     sys,
 };
@@ -27,7 +28,8 @@ use pointsman_testkit::{
 use pointsman_wire::{ApiKey, Struct};
 use std::{sync::Arc, time::Duration};
 
-const PARTITIONS: u16 = 2;
+/// The most partitions of the compacted topic. The copier needs two lanes for them.
+const TABLE_PARTITIONS: u16 = 40;
 /// How long readers go on after they have everything. An old value of a key could still arrive.
 const AFTERMATH: Duration = Duration::from_secs(4);
 /// It still covers the rejoin of a group after a switch.
@@ -66,8 +68,13 @@ impl Play {
         let mut applications =
             Applications::new(setup, Duration::from_millis(STALL_MS as u64) + setup.latency * 20);
         let mut create = |chain, name, is_table| {
-            stage.create_topic(chain, name, PARTITIONS, is_table)?;
-            Ok::<_, String>(applications.add_topic(name, PARTITIONS, is_table))
+            let partitions = match name {
+                "orders" => setup.partitions,
+                "prices" => setup.partitions.min(TABLE_PARTITIONS),
+                _ => PARTITIONS,
+            };
+            stage.create_topic(chain, name, partitions, is_table)?;
+            Ok::<_, String>(applications.add_topic(name, partitions, is_table))
         };
         // Pointsman keeps a table in order over a switch only with one log.
         let (orders, prices) = (create(0, "orders", false)?, create(0, "prices", !setup.strands_records())?);
@@ -111,12 +118,13 @@ impl Play {
         self.read_payments();
         self.applications.burst();
         self.stage.machine.run_for(HISTORY);
+        cues::expect_lines(steps);
         for (step, number) in steps.iter().zip(1..) {
             log::note(&format!("step {number}: {step:?}"));
             if self.lost.is_none() {
                 self.note_copies();
             }
-            self.apply(step).map_err(|why| format!("step {number}: {why}"))?;
+            self.play(*step).map_err(|why| format!("step {number}: {why}"))?;
             self.applications.resume_writers();
             self.stage.machine.run_for(step.pause);
         }
@@ -152,12 +160,21 @@ impl Play {
 
     fn apply(&mut self, step: &Step) -> Result<(), String> {
         step.lag.map_or(Ok(()), |time| self.refuse_copies(time))?;
+        let is_closed = self.lost.as_ref().is_some_and(|lost| !lost.is_replaced());
         match step.event {
+            // No cluster is active, so there is none to leave and no standby to lose.
+            Event::Switch { .. } | Event::Lose { .. } | Event::LoseStandby { .. } if is_closed => {
+                self.strike(step)
+            }
             Event::Quiet => {
                 self.burst();
                 self.strike(step)
             }
             Event::Switch { chain, strays } => self.switch(chain, strays, step),
+            Event::Stray { is_resent } => {
+                let active = self.stage.active(0)?;
+                self.deliver_stray(self.unanswered(), self.stage.setup.standby(0, active), is_resent)
+            }
             Event::Lose { chain, ending } => self.lose(chain, ending, step),
             Event::LoseStandby { chain } => self.lose_standby(chain, step),
             Event::Partition { chain } => self.partition(chain),
@@ -182,6 +199,8 @@ impl Play {
                 self.note(promises::Event::Connections, Scope::All, sys::now());
                 Ok(())
             }
+            Event::OpenTransaction { commits } => self.open_transaction(commits),
+            Event::Logged(text) => self.await_logged(text),
             Event::HideOutcomes => self.hide_outcomes(step),
             Event::World(change) => self.change(change, step),
             Event::Impair(how) => self.impair(how, step),
@@ -288,13 +307,22 @@ impl Play {
 
     fn strike(&mut self, step: &Step) -> Result<(), String> {
         let Some((delay, fault)) = step.fault else { return Ok(()) };
+        step.cue.map_or(Ok(()), |cue| self.await_logged(cue))?;
         self.stage.machine.run_for(delay);
         log::note(&format!("{fault:?}"));
         if matches!(fault, Fault::Cut { .. }) {
             self.reconnected_at = sys::now() + RETRY_BACKOFF;
         }
         let event = match fault {
-            Fault::Restart { .. } | Fault::Crash { .. } | Fault::Disk(_) | Fault::Pause { .. } => {
+            Fault::Join => {
+                self.applications.add_members(&mut self.stage.machine);
+                return Ok(());
+            }
+            Fault::Restart { .. }
+            | Fault::RestartLeader
+            | Fault::Crash { .. }
+            | Fault::Disk(_)
+            | Fault::Pause { .. } => {
                 self.stage.setup.peers.map_or(promises::Event::LoneInstance, |_| promises::Event::Instance)
             }
             Fault::Cut { .. } | Fault::KillBroker(_) => promises::Event::Connections,
@@ -308,6 +336,9 @@ impl Play {
     fn switch(&mut self, chain: usize, strays: bool, step: &Step) -> Result<(), String> {
         if self.stage.setup.strands_records() {
             self.catch_up();
+        } else if self.lost.is_some() {
+            // The last standby has to follow the new active cluster first.
+            self.stage.await_ready()?;
         }
         let active = self.stage.active(chain)?;
         // Only a drain that nothing disturbs has to deliver the last records.
@@ -315,31 +346,18 @@ impl Play {
         {
             self.burst();
         }
-        let topic = self
-            .followed
-            .last()
-            .filter(|topic| strays && chain == 0 && (topic.is_table || self.migrations == 0));
-        let stray = topic.map(|topic| (topic.clone(), self.applications.unanswered_record(topic)));
-        let (since, command) =
-            (sys::now(), self.stage.begin_switch(chain, self.stage.setup.standby(chain, active)));
+        let may_stray = |topic: &Topic| topic.is_table || self.migrations == 0;
+        let stray =
+            (strays && chain == 0 && self.followed.last().is_some_and(may_stray)).then(|| self.unanswered());
+        let target = self.stage.draw_standby(chain, active);
+        let (since, command) = (sys::now(), self.stage.begin_switch(chain, target));
         self.strike(step)?;
         self.stage.complete(command)?;
         let is_left = self.stage.await_switch(chain)? != active;
         self.note(promises::Event::Switch, Scope::Chain(chain), since);
-        if let Some((topic, mut record)) = stray.filter(|_| is_left) {
-            let stage = &mut self.stage;
-            // Its producer has resent it, or has given up.
-            if stage.rng.chance(50) {
-                self.applications.write_directly(&topic, 1, |resent| {
-                    record = Record { timestamp: record.timestamp - 1, ..resent };
-                    stage.ask(&stage.setup.bootstrap(), &Request::produce(&topic.name, record.clone()))
-                })?;
-            }
-            self.stage.machine.run_for(self.stage.rng.ms(0, 1_500));
-            self.burst();
-            log::note(&format!("a write reaches {active}"));
-            self.stage.write_at(self.stage.setup.servers(active), &self.stage.real(&topic.name), record);
-            self.note(promises::Event::Connections, Scope::Chain(chain), sys::now());
+        if let Some(stray) = stray.filter(|_| is_left) {
+            let is_resent = self.stage.rng.chance(50);
+            self.deliver_stray(stray, active, is_resent)?;
         }
         if self.stage.setup.strands_records() {
             self.stage.active(chain)?;
@@ -348,13 +366,54 @@ impl Play {
         Ok(())
     }
 
+    /// A write of now that the network delays.
+    fn unanswered(&self) -> (Topic, Record) {
+        let topic = self.followed[self.followed.len() - 1].clone();
+        let record = self.applications.unanswered_record(&topic);
+        (topic, record)
+    }
+
+    /// It reaches the former cluster of the first chain. Its producer has resent it, or has given up.
+    fn deliver_stray(
+        &mut self,
+        (topic, mut record): (Topic, Record),
+        former: &str,
+        is_resent: bool,
+    ) -> Result<(), String> {
+        let stage = &mut self.stage;
+        if is_resent {
+            self.applications.write_directly(&topic, 1, |resent| {
+                record = Record { timestamp: record.timestamp - 1, ..resent };
+                stage.ask(&stage.setup.bootstrap(), &Request::produce(&topic.name, record.clone()))
+            })?;
+        }
+        self.stage.machine.run_for(self.stage.rng.ms(0, 1_500));
+        self.burst();
+        log::note(&format!("a write reaches {former}"));
+        self.stage.write_at(self.stage.setup.servers(former), &self.stage.real(&topic.name), record);
+        self.note(promises::Event::Connections, Scope::Chain(0), sys::now());
+        Ok(())
+    }
+
     /// A short day has applications on the topics that its events concern, and seldom on others.
     fn open_topics(&mut self, steps: &[Step]) {
         let Stage { rng, setup, .. } = &mut self.stage;
         let has = |is_meant: fn(Event) -> bool| steps.iter().any(|step| is_meant(step.event));
-        let has_all = setup.is_long || setup.is_patient || rng.chance(5);
+        let has_partial_outage = has(|event| {
+            matches!(
+                event,
+                Event::Impair(_)
+                    | Event::StandStill
+                    | Event::Maintain
+                    | Event::LoseUnprotected
+                    | Event::AppendTime
+                    | Event::Lose { ending: Ending::SilentSite, .. }
+            )
+        });
+        let has_all = setup.is_long || has_partial_outage || rng.chance(5);
         let has_orders =
             has(|event| matches!(event, Event::Migrate | Event::Reset | Event::Exclude | Event::Plant(_)))
+                || setup.partitions > TABLE_PARTITIONS
                 || rng.chance(40);
         self.followed.extend((has_all || has_orders || setup.has_world).then(|| self.orders.clone()));
         self.followed.extend((has_all || !has_orders).then(|| self.prices.clone()));

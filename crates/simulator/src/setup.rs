@@ -54,8 +54,15 @@ const MANIFESTS: u64 = 7_000_000;
 const SITES: u64 = 8_000_000;
 /// Lean seeds of each kind have so many different starts.
 const STARTS: u64 = 4 * RICH_EVERY;
+/// The gate plays the seeds before this one. Wider days would take several times as long, so it has cases for those.
+const WIDENED: u64 = 12;
+/// Topics begin with so many partitions, unless the day is [wider](Setup::widened).
+pub(crate) const PARTITIONS: u16 = 2;
+/// Of the seeds with the recommended set-up, the last of each so many has over 1,000 partitions. An odd number reaches both kinds of replication.
+const HUGE_EVERY: u64 = 51;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 pub(crate) static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
+pub(crate) static THREE: [&str; 3] = ["a1", "a2", "a3"];
 pub(crate) static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
 
 #[derive(Clone, Debug)]
@@ -69,7 +76,9 @@ pub(crate) struct Setup {
     pub(crate) brokers: u16,
     /// The most that a partition has.
     pub(crate) replicas: u16,
-    /// With the keys for stalls and partial outages that `init` writes.
+    /// Those of the topic `orders`.
+    pub(crate) partitions: u16,
+    /// With the keys that `init` writes: for stalls, for partial outages, and the canary.
     pub(crate) is_patient: bool,
     pub(crate) is_one_log: bool,
     /// With `replication: asynchronous`.
@@ -128,7 +137,9 @@ pub(crate) enum Synchronous {
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
         if MIXED.contains(&seed) && seed.is_multiple_of(2) {
-            Self::draw_recommended(seed / 2, rng)
+            let (usual, is_huge) =
+                (Self::draw_recommended(seed / 2, rng), seed / 2 % HUGE_EVERY == HUGE_EVERY - 1);
+            if seed < WIDENED { usual } else { usual.widened(is_huge, rng) }
         } else if MIXED.contains(&seed) {
             Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
         } else if seed >= SITES {
@@ -160,6 +171,28 @@ impl Setup {
             synchronous: (number % 2 == 1).then_some(Synchronous::Clean),
             has_transactions: rng.chance(70),
             ..usual.with_peers(has_partitions)
+        }
+    }
+
+    /// Draws a third cluster, more partitions, the keys of `init`, and `without_standby`. Episodes of partitions know none of these.
+    fn widened(self, is_huge: bool, rng: &mut Rng) -> Self {
+        if self.has_partitions() {
+            return self;
+        }
+        // The copier divides its work at 32 partitions, polls idle ones above 100, and a failover takes other ways above 1,000.
+        let least = match rng.below(100) {
+            _ if is_huge && !self.is_long => Some(1_001),
+            0..8 => Some(33),
+            8..12 => Some(101),
+            _ => None,
+        };
+        let has_three = self.chains.len() == 1 && rng.chance(35);
+        Self {
+            partitions: least.map_or(PARTITIONS, |least| least + u16::try_from(rng.below(32)).unwrap_or(0)),
+            is_patient: rng.chance(40),
+            refuses_without_standby: self.synchronous.is_some() && rng.chance(35),
+            chains: if has_three { vec![&THREE[..]] } else { self.chains.clone() },
+            ..self
         }
     }
 
@@ -274,6 +307,7 @@ impl Setup {
             is_replicated: is_replicated && !turns_replication_on,
             turns_replication_on,
             replicas: 3,
+            partitions: PARTITIONS,
             is_patient: false,
             excludes_orders: false,
             has_long_transactions: false,
@@ -335,7 +369,12 @@ impl Setup {
         if self.prefix.is_empty() { 0 } else { self.chains.len() - 1 }
     }
 
-    /// The other cluster of a chain.
+    /// Whether there are two standbys. Such a chain is the only one of its day.
+    pub(crate) fn has_three(&self) -> bool {
+        self.chains[0].len() > 2
+    }
+
+    /// The first standby of a chain.
     pub(crate) fn standby(&self, chain: usize, active: &str) -> &'static str {
         self.chains[chain][usize::from(self.chains[chain][0] == active)]
     }
@@ -430,8 +469,9 @@ impl Setup {
         let rescue = if self.is_patient { ", unavailable_after: 20s" } else { "" };
         let balanced = self.sites.map_or_else(String::new, |_| format!("\n    advertise: {BALANCER}"));
         let failback = if self.fails_back { "automatic" } else { "manual" };
+        let canary = if self.is_patient { "readiness: { canary: true }\n" } else { "" };
         format!(
-            "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
+            "admin: {{ listen: {admin} }}\n{canary}state: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
              listen: {host}:{first}-{last}{balanced}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?}{wait}{rescue} }}\n{}",
             self.routes()
         )

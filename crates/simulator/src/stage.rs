@@ -32,8 +32,8 @@ pub(crate) struct Stage {
     clusters: BTreeMap<&'static str, Arc<Cluster>>,
     /// The signal and the exit of each instance.
     instances: BTreeMap<usize, (CancellationToken, Task<Exit>)>,
-    /// The cluster that is lost.
-    lost: Option<&'static str>,
+    /// The clusters that are lost. The last one returns first.
+    lost: Vec<&'static str>,
     /// The compacted topics.
     tables: Vec<String>,
     etcd: Etcd,
@@ -62,7 +62,7 @@ impl Stage {
             rng,
             clusters,
             instances,
-            lost: None,
+            lost: Vec::new(),
             tables,
             etcd,
             faults,
@@ -116,7 +116,7 @@ impl Stage {
     }
 
     pub(crate) fn lose(&mut self, name: &'static str, hangs: bool) {
-        self.lost = Some(name);
+        self.lost.push(name);
         if hangs {
             self.machine.freeze(name, Duration::MAX);
         } else {
@@ -124,15 +124,35 @@ impl Stage {
         }
     }
 
+    /// The clusters of a chain that are not lost.
+    pub(crate) fn live(&self, chain: usize) -> Vec<&'static str> {
+        self.setup.chains[chain].iter().filter(|name| !self.lost.contains(name)).copied().collect()
+    }
+
+    /// Whether a name in the status is that of a lost cluster.
+    pub(crate) fn is_lost(&self, shown: &str) -> bool {
+        self.lost.iter().any(|name| self.setup.shown(name) == shown)
+    }
+
+    /// Any standby of a chain, and a running one if there is one.
+    pub(crate) fn draw_standby(&mut self, chain: usize, active: &str) -> &'static str {
+        let standbys = Vec::from_iter(self.live(chain).into_iter().filter(|name| *name != active));
+        match standbys[..] {
+            [] => self.setup.standby(chain, active),
+            [only] => only,
+            _ => standbys[self.rng.below(standbys.len())],
+        }
+    }
+
     pub(crate) fn bring_back(&mut self) -> Result<(), String> {
-        let Some(name) = self.lost.take() else { return Ok(()) };
+        let Some(name) = self.lost.pop() else { return Ok(()) };
         self.machine.freeze(name, Duration::ZERO);
         self.restart_brokers(name)
     }
 
     /// Starts an empty cluster in the place of the lost one.
     pub(crate) fn replace_lost(&mut self) -> Result<(), String> {
-        let Some(name) = self.lost.take() else { return Ok(()) };
+        let Some(name) = self.lost.pop() else { return Ok(()) };
         self.clusters.remove(name);
         self.machine.kill(name);
         self.clusters.insert(name, start_cluster(&mut self.machine, &self.setup, name)?);
@@ -142,7 +162,7 @@ impl Stage {
 
     /// Returns when the fault is over.
     pub(crate) fn strike(&mut self, fault: Fault) -> Result<(), String> {
-        let live: Vec<&str> = self.setup.clusters().filter(|name| self.lost != Some(name)).collect();
+        let live: Vec<&str> = self.setup.clusters().filter(|name| !self.lost.contains(name)).collect();
         match fault {
             Fault::Restart { instance, down } => {
                 self.terminate(instance)?;
@@ -178,6 +198,7 @@ impl Stage {
                 self.machine.run_for(time);
                 self.restart_brokers(name)?;
             }
+            Fault::RestartLeader | Fault::Join => return Err(format!("{fault:?} names no server")),
         }
         Ok(())
     }

@@ -44,9 +44,8 @@ fn the_first_single_episodes_have_no_violation() {
     // A new topic on a cluster that hangs, and a batch that is resent to a topic which has waited.
     simulate("--seed 4000097");
     simulate("--seed 4000173");
-    // A commit for a topic whose copy is slow, and a resent batch with a misplaced copy.
+    // A commit for a topic whose copy is slow.
     simulate("--seed 4000572");
-    simulate("--seed 4900100");
 }
 
 #[test]
@@ -58,10 +57,6 @@ fn the_first_seeds_of_each_kind_have_no_violation() {
         simulate(&format!("--seeds {first}..{}", first + count));
     }
     simulate("--case three-outages --seeds 0..12");
-    // The time-out of a producer that is renewed after a restart.
-    simulate("--seed 163");
-    // A member whose commit is refused after a restart.
-    simulate("--seed 101");
 }
 
 #[test]
@@ -86,7 +81,7 @@ fn rare_coincidences_have_no_violation() {
         "write-after-a-switch",
         "restart-during-a-switch",
         "switch-while-members-join",
-        "switch-during-a-rebalance",
+        "switch-without-a-copy-while-members-join",
         "former-chain-is-destroyed-twice",
         "migration-back-to-a-replaced-cluster",
         "standby-fails-after-its-return",
@@ -99,10 +94,60 @@ fn rare_coincidences_have_no_violation() {
     }
 }
 
-/// The leader stops 8 ms after the loss of a cluster, when its successor has ended its own copier.
 #[test]
-fn a_leader_that_takes_over_amid_a_failover_repeats_no_copied_record() {
-    simulate("--seed 252");
+fn some_races_have_no_violation() {
+    for case in [
+        "leader-stops-amid-a-failover",
+        "resent-batch-has-a-misplaced-copy",
+        "copy-is-deleted-after-a-switch",
+        "transaction-goes-on-in-the-second-chain",
+        "abort-follows-a-replay-and-a-restart",
+    ] {
+        simulate(&format!("--case {case} --seed 0"));
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn no_race_has_a_violation() {
+    for case in [
+        "leader-stops-amid-a-failover",
+        "resent-batch-has-a-misplaced-copy",
+        "dead-connection-holds-a-batch",
+        "duplicate-outlives-its-first-instance",
+        "commit-is-refused-after-a-restart",
+        "member-joins-before-a-switch",
+        "member-rejoins-by-itself-at-a-switch",
+        "copy-begins-anew-on-another-instance",
+        "copy-is-deleted-after-a-switch",
+        "producer-is-renewed-after-a-restart",
+        "transaction-goes-on-in-the-second-chain",
+        "abort-follows-a-replay-and-a-restart",
+    ] {
+        simulate(&format!("--case {case} --seeds 0..4"));
+    }
+}
+
+#[test]
+fn some_wider_set_ups_have_no_violation() {
+    for case in ["two-of-three-are-destroyed", "writes-wait-for-a-standby", "hang-with-patient-probes"] {
+        simulate(&format!("--case {case} --seed 0"));
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn no_wider_set_up_has_a_violation() {
+    for case in [
+        "two-of-three-are-destroyed",
+        "switch-while-one-of-three-is-away",
+        "writes-wait-for-a-standby",
+        "writes-go-on-with-a-second-standby",
+        "hang-with-patient-probes",
+        "thousand-partitions",
+    ] {
+        simulate(&format!("--case {case} --seeds 0..2"));
+    }
 }
 
 #[test]
@@ -178,34 +223,26 @@ fn no_change_on_the_clusters_has_a_violation() {
         simulate(&format!("--case {case} --seeds 0..4"));
     }
     simulate("--seeds 5000000..5000008");
-    // A dead connection that holds a batch, and a duplicate whose first instance is compacted.
-    for day in [5_000_078, 5_000_375] {
-        simulate(&format!("--seed {day}"));
-    }
-    // Two members that join at a switch, the stop of a former copy on a third instance, and a copy that is created again in a fence.
-    for day in ["5000140", "5001340", "5000301", "11 --case failback-right-after-a-deleted-copy"] {
-        simulate(&format!("--seed {day}"));
-    }
+    // Few of them create the copy again during the fence.
+    simulate("--case failback-right-after-a-deleted-copy --seeds 4..12");
 }
 
 #[test]
 fn transactions_outlive_their_cluster_with_a_journal() {
     simulate("--seeds 6000001..6000013");
-    // A copy into a topic that was just created again, a resent batch after a restart, a partition in the wrong lane, and offsets without a member.
-    for day in [6_900_029, 6_001_057, 6_001_176, 6_001_397] {
+    // A resent batch after a restart, a partition in the wrong lane, and offsets without a member.
+    for day in [6_001_057, 6_001_176, 6_001_397] {
         simulate(&format!("--seed {day}"));
     }
     // The copy of an output is slow.
     simulate("--seed 6000145");
-    // On the second chain of a mesh.
-    simulate("--seed 4900001");
 }
 
 #[test]
 fn an_asynchronous_failover_leaves_transactions_whole_or_absent() {
     simulate("--seeds 7000001..7000013");
-    // An abort after a restart in a mesh, a commit during a rejoin, and a loss right after one.
-    for day in [1_000_040, 7_000_333, 7_001_707] {
+    // A commit during a rejoin, and a loss right after one.
+    for day in [7_000_333, 7_001_707] {
         simulate(&format!("--seed {day}"));
     }
 }

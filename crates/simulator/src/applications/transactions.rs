@@ -2,7 +2,7 @@
 //!
 //! Each request goes to a random instance, as behind a load balancer.
 
-use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error, id_of, record};
+use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error, id_of, lock, record};
 use crate::{machine::Machine, sys};
 use bytes::Bytes;
 use pointsman_core::log::copy::Fetched;
@@ -21,7 +21,7 @@ use std::{
     collections::BTreeMap,
     mem,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -56,6 +56,7 @@ struct Client {
     addresses: Vec<String>,
     connections: BTreeMap<usize, Connection>,
     loses_answer: Arc<AtomicBool>,
+    next_outcome: Arc<Mutex<Option<bool>>>,
     is_slow: bool,
     timeout_ms: u16,
     /// Each transaction commits an offset for a group too.
@@ -126,6 +127,11 @@ impl Applications {
         if self.setup.sites.is_some() { TIMEOUT_ON_SITES_MS } else { TIMEOUT_MS }
     }
 
+    /// Decides how the open transaction ends.
+    pub(crate) fn decide_transaction(&self, commits: bool) {
+        *lock(&self.next_outcome) = Some(commits);
+    }
+
     fn raw_client(&self, topic: &Topic, client: usize, rng: Rng) -> Client {
         let notes = Notes { day: self.day.clone(), topic: topic.index, client };
         Client {
@@ -135,6 +141,7 @@ impl Applications {
             addresses: self.setup.bootstrap(),
             connections: BTreeMap::new(),
             loses_answer: self.loses_answer.clone(),
+            next_outcome: self.next_outcome.clone(),
             is_slow: self.setup.has_long_transactions || self.setup.sites.is_some(),
             timeout_ms: self.timeout_ms(),
             sends_offsets: self.setup.sites.is_some_and(|sites| sites.sends_offsets),
@@ -177,7 +184,9 @@ impl Client {
         }
         producer.sequence += 1;
         let end = request_of(producer);
-        self.has_aborted = self.rng.chance(25) && !self.has_aborted;
+        let commits = lock(&self.next_outcome).take();
+        self.has_aborted =
+            commits.map_or_else(|| self.rng.chance(25) && !self.has_aborted, |commits| !commits);
         if self.has_aborted {
             return self.call(END_TXN, &end.with("Committed", false)).await.map(|_| producer);
         }

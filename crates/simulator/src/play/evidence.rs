@@ -6,13 +6,15 @@ use pointsman_testkit::judge::{
     Copied, Incident, Loss,
     promises::{Event, Mode},
 };
-use std::{ops::Range, time::Duration};
+use std::{collections::BTreeMap, ops::Range, time::Duration};
 
 /// The topics that an event concerns.
 #[derive(Clone, Copy)]
 pub(super) enum Scope {
     All,
     Chain(usize),
+    /// Those whose writes go to this chain now.
+    Writes(usize),
     Cluster(&'static str),
     Orders,
     Payments,
@@ -48,7 +50,7 @@ impl Play {
         Ok(())
     }
 
-    /// Looks into the logs of the brokers. Every cluster has to be up.
+    /// Looks into the logs of the brokers. Every cluster has to be up, except in a chain of three.
     pub(super) fn note_copies(&self) {
         if self.stage.setup.is_replicated && !self.stage.setup.excludes_orders {
             for (topic, name) in self.applications.day().topics.iter_mut().zip(self.applications.names()) {
@@ -57,12 +59,35 @@ impl Play {
         }
     }
 
+    /// In a chain of three: what each standby has of each topic, before it is known which one takes over.
+    pub(super) fn copies_of_standbys(&self, active: &str) -> BTreeMap<&'static str, Vec<Copied>> {
+        let standbys =
+            self.stage.live(0).into_iter().filter(|name| self.stage.setup.has_three() && *name != active);
+        let copies = |standby: &str| {
+            let common =
+                self.applications.names().iter().map(|topic| self.stage.common(topic, &[active, standby]));
+            Vec::from_iter(common.map(|ids| Copied { at: sys::now(), ids }))
+        };
+        standbys.map(|standby| (standby, copies(standby))).collect()
+    }
+
+    /// A failover may lose only what the new active cluster has lacked.
+    pub(super) fn note_copies_of_successor(&self, copies: Vec<Copied>) {
+        self.applications
+            .day()
+            .topics
+            .iter_mut()
+            .zip(copies)
+            .for_each(|(topic, copied)| topic.copies.push(copied));
+    }
+
     /// The day has `orders`, `prices`, and then the topics of the last chain.
     fn concerns(&self, scope: Scope, topic: usize) -> bool {
         let last = self.stage.setup.chains.len() - 1;
         match (scope, topic) {
             (Scope::Orders, _) => topic == 0,
             (Scope::Payments, _) => topic == 3,
+            (Scope::Writes(chain), 0) => chain == self.migrations % 2,
             (_, 0) => self.has_chain(scope, 0) || (self.migrations > 0 && self.has_chain(scope, last)),
             (_, 1) => self.has_chain(scope, 0),
             _ => self.has_chain(scope, last),
@@ -72,7 +97,7 @@ impl Play {
     fn has_chain(&self, scope: Scope, chain: usize) -> bool {
         match scope {
             Scope::All => true,
-            Scope::Chain(meant) => meant == chain,
+            Scope::Chain(meant) | Scope::Writes(meant) => meant == chain,
             Scope::Cluster(name) => self.stage.setup.chains[chain].contains(&name),
             Scope::Orders | Scope::Payments => false,
         }

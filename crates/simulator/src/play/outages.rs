@@ -23,6 +23,8 @@ pub(super) struct Lost {
     /// What the loss means for each chain with this cluster.
     events: Vec<(usize, Event)>,
     is_final: bool,
+    /// In a chain of three: the cluster that was already down.
+    earlier: Option<Box<Lost>>,
 }
 
 impl Lost {
@@ -30,13 +32,18 @@ impl Lost {
     pub(super) fn is_replaced(&self) -> bool {
         self.events.iter().all(|(_, event)| *event != Event::Unavailable)
     }
+
+    /// This loss, and the one before it.
+    fn all(&self) -> impl Iterator<Item = &Self> {
+        [self].into_iter().chain(self.earlier.as_deref())
+    }
 }
 
 impl Play {
     pub(super) fn lose(&mut self, chain: usize, ending: Ending, step: &Step) -> Result<(), String> {
-        // The promises are those for a standby that is ready, which the world may have ended.
-        let (needs_standby, before) =
-            (ending == Ending::Destroyed || self.stage.setup.has_world, self.stage.actives()?);
+        // The promises are those for a standby that is ready, which the world or another loss may have ended.
+        let needs_standby = ending == Ending::Destroyed || self.stage.setup.has_world || self.lost.is_some();
+        let before = self.stage.actives()?;
         if needs_standby {
             self.stage.await_ready()?;
         }
@@ -69,7 +76,7 @@ impl Play {
         }
         log::note(&format!("{name} is lost"));
         self.note_copies();
-        let since = sys::now();
+        let (since, mut copies) = (sys::now(), self.copies_of_standbys(name));
         if ending == Ending::SilentSite {
             self.silence_leaders()?;
         }
@@ -79,13 +86,21 @@ impl Play {
             self.applications.rewrite_uncopied(&self.prices);
         }
         self.strike(step)?;
-        let events = self.await_failovers(name, &actives)?;
+        let mut events = self.await_failovers(name, &actives)?;
         let is_served = events.iter().all(|(_, event)| *event != Event::Unavailable);
         if ending == Ending::Destroyed && !is_served && step.fault.is_none() {
             return Err("a standby in sync has not taken over".into());
         }
         let is_final = ending == Ending::Destroyed && is_served;
-        self.lost = Some(Lost { name, failover: since..sys::now(), events, is_final });
+        if ending == Ending::Hangs && self.stage.setup.is_patient && is_served {
+            events.push((chain, Event::Hang));
+        }
+        let earlier = self.lost.take().map(Box::new);
+        self.lost = Some(Lost { name, failover: since..sys::now(), events, is_final, earlier });
+        if is_served && !copies.is_empty() {
+            let successor = self.stage.active(chain)?;
+            self.note_copies_of_successor(copies.remove(successor).unwrap_or_default());
+        }
         self.start_further_readers();
         Ok(())
     }
@@ -99,13 +114,16 @@ impl Play {
             } else if self.stage.setup.chains[chain].contains(&lost) {
                 events.push((chain, Event::Standby));
             }
+            if self.stage.setup.refuses_without_standby && self.stage.live(chain).len() < 2 {
+                events.push((chain, Event::Refusal));
+            }
         }
         Ok(events)
     }
 
     /// Leaves records on the active cluster that its standby lacks, and copies in flight.
     fn delay_copy(&mut self, chain: usize, active: &str) {
-        let (time, standby) = (self.stage.setup.latency * 30, self.stage.setup.standby(chain, active));
+        let (time, standby) = (self.stage.setup.latency * 30, self.stage.draw_standby(chain, active));
         let longer = time + self.stage.rng.ms(0, 200);
         if self.stage.rng.chance(30) {
             // Only some connections are slow. The copies behind a delayed answer are written after it.
@@ -127,7 +145,8 @@ impl Play {
     /// The standbys take no copies of a topic for some time, and answer everything else.
     pub(super) fn refuse_copies(&mut self, time: Duration) -> Result<(), String> {
         for (chain, active) in self.stage.actives()?.into_iter().enumerate() {
-            self.stage.refuse_for(self.stage.setup.standby(chain, active), &self.followed[0].name, time);
+            let standby = self.stage.draw_standby(chain, active);
+            self.stage.refuse_for(standby, &self.followed[0].name, time);
         }
         self.note_during(Event::Stall, Scope::All, sys::now()..sys::now() + time, None);
         self.burst();
@@ -155,7 +174,7 @@ impl Play {
 
     pub(super) fn lose_standby(&mut self, chain: usize, step: &Step) -> Result<(), String> {
         let actives = self.stage.actives()?;
-        let name = self.stage.setup.standby(chain, actives[chain]);
+        let name = self.stage.draw_standby(chain, actives[chain]);
         self.burst();
         log::note(&format!("the standby {name} is lost"));
         self.note_copies();
@@ -163,13 +182,15 @@ impl Play {
         self.stage.lose(name, false);
         self.strike(step)?;
         let events = self.await_failovers(name, &actives)?;
-        self.lost = Some(Lost { name, failover: since..sys::now(), events, is_final: false });
+        let earlier = self.lost.take().map(Box::new);
+        self.lost = Some(Lost { name, failover: since..sys::now(), events, is_final: false, earlier });
         Ok(())
     }
 
-    /// The lost cluster returns, or an empty one replaces a destroyed one.
+    /// The cluster that was lost last returns, or an empty one replaces a destroyed one.
     pub(super) fn bring_back(&mut self, step: &Step) -> Result<(), String> {
-        let Some(lost) = self.lost.take() else { return Ok(()) };
+        let Some(mut lost) = self.lost.take() else { return Ok(()) };
+        self.lost = lost.earlier.take().map(|earlier| *earlier);
         let since = sys::now();
         self.note_outage(&lost, since);
         if lost.is_final { self.stage.replace_lost() } else { self.stage.bring_back() }?;
@@ -190,24 +211,26 @@ impl Play {
         self.meet_damage_of_outage(since)
     }
 
-    /// Returns whether the day ends without a cluster. One that no standby has replaced has to come back.
+    /// Returns whether the day ends without a cluster. One that no standby has replaced, or that writers wait for, has to come back.
     pub(super) fn stays_lost(&mut self) -> Result<bool, String> {
-        match self.lost.take_if(|lost| lost.is_final) {
-            Some(lost) => {
-                self.note_outage(&lost, sys::now() + crate::stage::PATIENCE * 4);
-                Ok(true)
-            }
-            None => self.bring_back(&Step::of(crate::plan::Event::Return)).map(|()| false),
+        let is_missed =
+            |lost: &Lost| !lost.is_final || lost.events.iter().any(|(_, event)| *event == Event::Refusal);
+        while self.lost.as_ref().is_some_and(|lost| lost.all().any(is_missed)) {
+            self.bring_back(&Step::of(crate::plan::Event::Return))?;
         }
+        let Some(lost) = self.lost.take() else { return Ok(false) };
+        lost.all().for_each(|lost| self.note_outage(lost, sys::now() + crate::stage::PATIENCE * 4));
+        Ok(true)
     }
 
     fn note_outage(&self, Lost { failover, events, is_final, .. }: &Lost, until: Duration) {
         for &(chain, event) in events {
             let loss = Some(Loss { until, is_final: *is_final });
-            if event == Event::Failover {
-                self.note_during(event, Scope::Chain(chain), failover.clone(), loss);
-            } else {
-                self.note_during(event, Scope::Chain(chain), failover.start..until, None);
+            match event {
+                Event::Failover => self.note_during(event, Scope::Chain(chain), failover.clone(), loss),
+                Event::Hang => self.note_during(event, Scope::Chain(chain), failover.clone(), None),
+                Event::Refusal => self.note_during(event, Scope::Writes(chain), failover.start..until, None),
+                _ => self.note_during(event, Scope::Chain(chain), failover.start..until, None),
             }
         }
     }

@@ -138,9 +138,7 @@ impl Play {
 
     /// They wake when clients have given up their requests.
     pub(super) fn silence_leaders(&mut self) -> Result<(), String> {
-        let leader = self.stage.get(0, "/v1/status")?["fleet"]["leader"].take();
-        let instance =
-            (0..self.stage.setup.instances).map(process).find(|name| leader == *name).ok_or("no leader")?;
+        let instance = process(self.stage.leader()?);
         self.stage.machine.freeze(&instance, WATCHED);
         self.stage.machine.freeze(&pointsman_testkit::partitions::Node::Etcd(0).to_string(), WATCHED);
         self.note_during(Event::Instance, Scope::All, sys::now()..sys::now() + WATCHED, None);

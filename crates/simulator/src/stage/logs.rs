@@ -30,7 +30,12 @@ impl Stage {
     }
 
     /// The ids of a topic's records that are on more than one cluster. The original of a delivered record is no copy of that.
+    ///
+    /// In a chain of three, all running clusters need the record.
     pub(crate) fn copied(&self, topic: &str) -> HashSet<String> {
+        if self.setup.has_three() {
+            return self.common(topic, &self.live(0));
+        }
         let (name, mut seen) = (self.real(topic), HashSet::new());
         let written = |is_meant: fn(&BatchHeader) -> bool| -> HashSet<String> {
             self.clusters.values().flat_map(|cluster| ids_of_batches(cluster, &name, is_meant)).collect()
@@ -39,6 +44,22 @@ impl Stage {
             - &written(|header| Run::of(header).is_some());
         let all = self.clusters.values().flat_map(|cluster| ids(cluster, &name));
         all.filter(|id| !seen.insert(id.clone()) && !only_delivered.contains(id)).collect()
+    }
+
+    /// The ids of a topic's records that each of these clusters has. The original of a delivered record does not count.
+    pub(crate) fn common(&self, topic: &str, names: &[&str]) -> HashSet<String> {
+        let (topic, clusters) =
+            (self.real(topic), Vec::from_iter(names.iter().map(|name| &self.clusters[name])));
+        let is_delivery =
+            |header: &BatchHeader| Run::is_of_copier(header.producer_id) && Run::of(header).is_none();
+        let delivered: HashSet<String> =
+            self.clusters.values().flat_map(|cluster| ids_of_batches(cluster, &topic, is_delivery)).collect();
+        let held = clusters.into_iter().map(|cluster| {
+            let mut held = &ids(cluster, &topic) - &delivered;
+            held.extend(ids_of_batches(cluster, &topic, |header| Run::is_of_copier(header.producer_id)));
+            held
+        });
+        held.reduce(|one, other| &one & &other).unwrap_or_default()
     }
 
     /// Runs until somebody fetches records of one of these topics from a cluster, or for `limit`.

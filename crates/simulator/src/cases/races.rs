@@ -1,0 +1,111 @@
+//! Cases in which two things have to meet within milliseconds. Each has to pass.
+
+use super::{
+    CRASH, CUT, Case, KILL, QUIET, RESTART, RETURN, SWITCH, SWITCHED, case, change, lose, mesh, plain,
+    uncopied, world,
+};
+use crate::{
+    change::Change,
+    plan::{Ending, Event, Fault, Step},
+    setup::{Setup, Synchronous},
+};
+use std::time::Duration;
+
+const SUDDEN: Step = lose(Ending::Sudden);
+/// The transactions of a mesh are on its second chain.
+const SUDDEN_SECOND: Step = Step::of(Event::Lose { chain: 1, ending: Ending::Sudden });
+const STRAY: Step = Step::of(Event::Stray { is_resent: false }).pause(0);
+const ADD_MEMBERS: Step = QUIET.fault(0, Fault::Join);
+const REPLAYED: &str = "the journal is replayed, and 1 open transactions go on";
+
+pub(super) const ALL: &[Case] = &[
+    // The successor has ended its own copier at the fence, and still has to find the copies of the last second.
+    case(
+        "leader-stops-amid-a-failover",
+        |usual| usual.with_peers(false),
+        &[SUDDEN.fault_at(SWITCHED, 0, Fault::RestartLeader), RETURN],
+    ),
+    // A stray write pushes a copy from its place. The producer resends that batch after the failover.
+    case(
+        "resent-batch-has-a-misplaced-copy",
+        |usual| Setup { synchronous: Some(Synchronous::Unclean), ..slow(plain(usual)) },
+        &[SWITCH, STRAY, logged("the standby has other records"), SUDDEN],
+    ),
+    // The batch is resent on a new connection while the fence still holds it in the dead one.
+    case("dead-connection-holds-a-batch", |usual| slow(plain(usual)), &[SWITCH.lag(700).fault(300, CUT)]),
+    // The new process does not know the copied batches. The cleaner then removes the first instance of a duplicate.
+    case(
+        "duplicate-outlives-its-first-instance",
+        |usual| synchronous(slow(plain(usual))),
+        &[SUDDEN.fault(0, CRASH).pause(4_000), RETURN],
+    ),
+    // The new process cannot place the commit of a member from before a return, which then drops its id. The group must not wait for that.
+    case(
+        "commit-is-refused-after-a-restart",
+        uncopied,
+        &[KILL, RETURN.pause(3_000), QUIET.fault(0, CRASH), logged("OffsetCommit: UNKNOWN_MEMBER_ID")],
+    ),
+    case("member-joins-before-a-switch", fleet, &[ADD_MEMBERS.pause(0), SWITCH]),
+    // The leader of a group learns of the new partition at the switch, and joins again without being asked.
+    case(
+        "member-rejoins-by-itself-at-a-switch",
+        fleet,
+        &[Step::of(Event::Grow).pause(0), ADD_MEMBERS, SWITCH],
+    ),
+    // One instance stops the copy, another one begins it anew, and the third one has heard only of the stop.
+    case(
+        "copy-begins-anew-on-another-instance",
+        |usual| synchronous(world(fleet(usual))),
+        &[SWITCH.pause(100), change(Change::StandbyDefault), SWITCH],
+    ),
+    // The copier still knows where the deleted copy has ended.
+    case(
+        "copy-is-deleted-after-a-switch",
+        |usual| synchronous(slow(world(fleet(usual)))),
+        &[SWITCH.pause(0), change(Change::DeleteCopy), SWITCH],
+    ),
+    // The new process has to look up the time-out of a producer that it renews on the next cluster.
+    case(
+        "producer-is-renewed-after-a-restart",
+        |usual| Setup { has_long_transactions: true, prefix: "", ..usual },
+        &[QUIET.fault(0, CRASH).pause(0), SWITCH, open(true), SUDDEN.fault(0, CRASH), RETURN],
+    ),
+    case(
+        "transaction-goes-on-in-the-second-chain",
+        |usual| synchronous(slow_transactions(usual)),
+        &[open(true), SUDDEN_SECOND, logged(REPLAYED), RETURN],
+    ),
+    // The abort names no topic, and the new process does not know its producer.
+    case(
+        "abort-follows-a-replay-and-a-restart",
+        slow_transactions,
+        &[open(false).pause(50), SUDDEN_SECOND.fault_at(SWITCHED, 10, RESTART), logged(REPLAYED), RETURN],
+    ),
+];
+
+fn fleet(usual: Setup) -> Setup {
+    plain(usual).with_peers(false)
+}
+
+/// More is in flight then.
+fn slow(usual: Setup) -> Setup {
+    Setup { latency: Duration::from_millis(10), ..usual }
+}
+
+fn synchronous(usual: Setup) -> Setup {
+    Setup { synchronous: Some(Synchronous::Clean), ..usual }
+}
+
+/// They last longer than a failover and a restart.
+fn slow_transactions(usual: Setup) -> Setup {
+    let latency = Duration::from_millis(2);
+    Setup { has_transactions: true, has_long_transactions: true, prefix: "", latency, ..mesh(usual) }
+}
+
+const fn open(commits: bool) -> Step {
+    Step::of(Event::OpenTransaction { commits }).pause(0)
+}
+
+const fn logged(text: &'static str) -> Step {
+    Step::of(Event::Logged(text)).pause(0)
+}
