@@ -294,7 +294,7 @@ pub(crate) fn client(bootstrap: Vec<String>, name: &str) -> ClientConfig {
 }
 
 /// The id is a header, because a tombstone has no value.
-fn record(write: &Write, size: usize) -> Record {
+pub(crate) fn record(write: &Write, size: usize) -> Record {
     let value = (!write.is_tombstone).then(|| Bytes::from(vec![0; size]));
     let headers = vec![(ID.to_owned(), Some(write.id.clone().into()))];
     Record { headers, ..Record::now(Some(write.key.clone().into()), value) }
@@ -306,7 +306,7 @@ pub(crate) fn id_in(content: &[u8]) -> Option<String> {
     Some(String::from_utf8_lossy(content.get(name + ID.len() + 1..)?).into_owned())
 }
 
-fn id_of(record: &Record) -> String {
+pub(crate) fn id_of(record: &Record) -> String {
     let id = record.headers.first().and_then(|(_, id)| id.as_deref());
     String::from_utf8_lossy(id.unwrap_or_default()).into_owned()
 }

@@ -8,6 +8,7 @@ use crate::{
     change::{At, Change, LONG, SHORT},
     plan::{self, Ending, Event, Fault, Impairment, Plant, Step},
     setup::{self, Setup, Synchronous},
+    synchronous::{self, Script},
 };
 use pointsman_testkit::rng::Rng;
 use std::time::Duration;
@@ -16,6 +17,8 @@ pub(crate) struct Case {
     pub(crate) name: &'static str,
     setup: fn(Setup) -> Setup,
     steps: &'static [Step],
+    /// A lean day has it in place of steps.
+    pub(crate) script: Option<fn() -> Script>,
 }
 
 const QUIET: Step = Step::of(Event::Quiet);
@@ -323,7 +326,14 @@ const FAILING: &[Case] = &[
 ];
 
 pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
-    RARE.iter().chain(races::ALL).chain(WIDE).chain(WORLD).chain(PARTIAL).chain(FAILING).chain(sites::ALL)
+    RARE.iter()
+        .chain(races::ALL)
+        .chain(WIDE)
+        .chain(WORLD)
+        .chain(PARTIAL)
+        .chain(FAILING)
+        .chain(sites::ALL)
+        .chain(synchronous::cases::ALL)
 }
 
 impl Case {
@@ -348,7 +358,11 @@ impl Case {
 }
 
 const fn case(name: &'static str, setup: fn(Setup) -> Setup, steps: &'static [Step]) -> Case {
-    Case { name, setup, steps }
+    Case { name, setup, steps, script: None }
+}
+
+pub(crate) const fn lean(name: &'static str, setup: fn(Setup) -> Setup, script: fn() -> Script) -> Case {
+    Case { name, setup, steps: &[], script: Some(script) }
 }
 
 fn plain(usual: Setup) -> Setup {

@@ -133,19 +133,20 @@ impl Play {
 
     /// Some of the judge's findings, one line for each client and kind.
     pub(crate) fn findings(&self, is_meant: impl Fn(Kind) -> bool) -> Vec<String> {
-        let mut lines = Vec::new();
-        for verdict in self.applications.day().judge() {
-            for (kind, found) in verdict.findings.iter().filter(|(kind, _)| is_meant(**kind)) {
-                lines.push(format!("{}: {}: {}; {}", verdict.client, kind.title(), found.count, found.first));
-            }
-        }
-        lines
+        self.applications.day().findings(is_meant)
     }
 
     /// See [`Trial::judge`].
     pub(crate) fn judge_witnesses(&mut self, faults: Vec<String>) -> (String, Vec<String>) {
         match &self.witnesses {
-            Some(trial) => trial.judge(&mut self.stage, faults),
+            Some(trial) => {
+                // `prices` stays on the first chain, and the topic behind it on the last.
+                let incidents = self.applications.day().topics[self.prices.index..]
+                    .iter()
+                    .map(|topic| topic.incidents.clone())
+                    .collect();
+                trial.judge(&mut self.stage, incidents, faults)
+            }
             None => (String::new(), faults),
         }
     }

@@ -5,6 +5,7 @@ use crate::{
     family, known, log, peers, plan,
     play::Play,
     setup::{self, Setup},
+    synchronous::{self, Script},
     sys,
 };
 use pointsman_control::clock::Clock;
@@ -67,7 +68,9 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
             (setup, steps)
         }
     };
-    let played = panic::catch_unwind(|| play(&setup, &steps, rng)).unwrap_or_else(|_| Err("a panic".into()));
+    let mut script = case.and_then(|case| case.script).map(|script| script());
+    let played = panic::catch_unwind(panic::AssertUnwindSafe(|| play(&setup, &steps, &mut script, rng)));
+    let played = played.unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));
     faults.extend(log::fault());
     let (has_passed, seed) = (faults.is_empty(), family::chosen().unwrap_or(seed));
@@ -76,6 +79,7 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
     if !has_passed || shown.is_some() {
         lines.push(format!("{setup:?}\n{}", setup.config(0).trim_end()));
         lines.extend(steps.iter().zip(1..).map(|(step, number)| format!("{number}. {step:?}")));
+        lines.extend(script.map(|script| format!("{script:?}")));
         let flag = if ignores_permit { " --without-permit" } else { "" };
         let off = Rule::ALL.into_iter().find(|(_, rule)| !rule.holds());
         let flag = off.map_or(flag.to_owned(), |(name, _)| format!("{flag} --without {name}"));
@@ -95,9 +99,14 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
 }
 
 /// A summary, and the faults.
-fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
+fn play(
+    setup: &Setup,
+    steps: &[plan::Step],
+    script: &mut Option<Script>,
+    rng: Rng,
+) -> Result<(String, Vec<String>), String> {
     if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
-        return crate::synchronous::play(setup, rng);
+        return synchronous::play(setup, script, rng);
     } else if setup.is_lean() {
         return peers::play(setup, rng);
     }

@@ -3,7 +3,7 @@
 mod faults;
 mod logs;
 
-pub(crate) use logs::{id_list, ids, journaled_ids, undecided_ids};
+pub(crate) use logs::{committed_ids, id_list, ids, journaled_ids, undecided_ids};
 
 use crate::{
     applications::{READERS, WRITERS},

@@ -41,11 +41,6 @@ fn the_first_seeds_have_no_violation() {
 fn the_first_single_episodes_have_no_violation() {
     simulate("--seeds 3000001..3000005");
     simulate("--seeds 4000001..4000021");
-    // A new topic on a cluster that hangs, and a batch that is resent to a topic which has waited.
-    simulate("--seed 4000097");
-    simulate("--seed 4000173");
-    // A commit for a topic whose copy is slow.
-    simulate("--seed 4000572");
 }
 
 #[test]
@@ -230,20 +225,27 @@ fn no_change_on_the_clusters_has_a_violation() {
 #[test]
 fn transactions_outlive_their_cluster_with_a_journal() {
     simulate("--seeds 6000001..6000013");
-    // A resent batch after a restart, a partition in the wrong lane, and offsets without a member.
-    for day in [6_001_057, 6_001_176, 6_001_397] {
-        simulate(&format!("--seed {day}"));
-    }
-    // The copy of an output is slow.
-    simulate("--seed 6000145");
 }
 
 #[test]
 fn an_asynchronous_failover_leaves_transactions_whole_or_absent() {
     simulate("--seeds 7000001..7000013");
-    // A commit during a rejoin, and a loss right after one.
-    for day in [7_000_333, 7_001_707] {
-        simulate(&format!("--seed {day}"));
+}
+
+#[test]
+fn written_lean_days_have_no_violation() {
+    for case in [
+        "new-topic-on-a-cluster-that-hangs",
+        "batch-resent-to-a-topic-that-has-waited",
+        "commit-for-a-topic-with-a-slow-copy",
+        "first-batch-resent-after-a-restart",
+        "transactions-meet-new-lanes",
+        "offsets-without-a-member-while-a-cluster-joins",
+        "output-with-a-slow-copy",
+        "commits-during-a-rejoin",
+        "loss-right-after-a-rejoin",
+    ] {
+        simulate(&format!("--case {case} --seeds 0..2"));
     }
 }
 
@@ -280,22 +282,20 @@ fn need(rule: Rule) -> (Among, &'static str) {
     // Every 21st synchronous seed is a day of transactions.
     let transactions = Seeds(4_000_007, 21);
     match rule {
-        Rule::Acknowledgement | Rule::Decision | Rule::CatchUp | Rule::Eligibility => {
-            (synchronous, "the acknowledged record")
-        }
-        Rule::Watermark => (synchronous, "the consumed record"),
-        Rule::Commit => (synchronous, "has gone back"),
-        Rule::Transaction => (transactions, "the acknowledged"),
-        Rule::Completion => (Seeds(7_000_001, 1), "has records without its offset"),
-        Rule::Flush => (Seeds(6_000_001, 1), "the acknowledged record"),
-        Rule::Pending => (Seeds(6_000_001, 1), "has gone back"),
-        Rule::Manifest | Rule::WholeRecords => (Seeds(7_000_001, 1), "is half a transaction"),
-        Rule::WholeOffsets => (Seeds(7_000_001, 1), "has its offset without its records"),
-        Rule::Continuation => (Seeds(7_000_001, 1), "the continued record"),
-        Rule::Kept => (Seeds(7_000_001, 1), "is a duplicate"),
+        Rule::Acknowledgement | Rule::Decision | Rule::CatchUp | Rule::Eligibility => (synchronous, LOST),
+        Rule::Watermark => (synchronous, "consumed records gone from their offset"),
+        Rule::Commit => (synchronous, "commits that have gone back"),
+        Rule::Transaction => (transactions, LOST),
+        Rule::Completion => (Seeds(7_000_001, 1), "transactions without their group offset"),
+        Rule::Flush => (Seeds(6_000_001, 1), LOST),
+        Rule::Pending => (Seeds(6_000_001, 1), "commits that have gone back"),
+        Rule::Manifest | Rule::WholeRecords => (Seeds(7_000_001, 1), "records missing from a transaction"),
+        Rule::WholeOffsets => (Seeds(7_000_001, 1), "group offsets without their transaction"),
+        Rule::Continuation => (Seeds(7_000_001, 1), LOST),
+        Rule::Kept => (Seeds(7_000_001, 1), DUPLICATE),
         Rule::Topic => (synchronous, "is missing"),
-        Rule::Continuity => (synchronous, "follows a jump"),
-        Rule::Resend => (synchronous, "is a duplicate"),
+        Rule::Continuity => (synchronous, "jumps of offsets without a cause"),
+        Rule::Resend => (synchronous, DUPLICATE),
         Rule::Rescue => (Case("below-minimum"), DUPLICATE),
         Rule::Waiting => (Case("unprotected-topic"), "records out of order"),
         Rule::Progress => (asynchronous, UNCOPIED),

@@ -173,6 +173,25 @@ pub(crate) fn undecided_ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
     ids
 }
 
+/// The ids of a topic's records, without those of open and aborted transactions.
+pub(crate) fn committed_ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
+    let mut ids = HashSet::new();
+    for (start, records) in cluster.batches(topic) {
+        let (fetched, mut committing) = (Fetched { records, ..Fetched::default() }, HashSet::new());
+        for batch in fetched.batches().expect("sound batches").iter().rev() {
+            let producer = batch.header.producer_id;
+            if batch.is_commit_marker() {
+                committing.insert(producer);
+            } else if batch.header.is_control() {
+                committing.remove(&producer);
+            } else if !batch.header.is_transactional() || committing.contains(&producer) {
+                ids.extend(ids_from(batch, start));
+            }
+        }
+    }
+    ids
+}
+
 /// A log can begin amid a batch.
 fn ids_from(batch: &FetchedBatch<'_>, start: i64) -> Vec<String> {
     let mut ids = Vec::new();

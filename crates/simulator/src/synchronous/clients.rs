@@ -1,163 +1,132 @@
 //! Clients of a few raw requests each. After an error they connect anew, to any instance, and retry.
 
 mod counting;
-mod lasting;
+mod transactions;
 
 use super::{
-    LOG, OUTPUT, STEPS,
-    history::{History, Place},
+    history::{Author, History, LOG, OUTPUT, PARTITIONS, error},
+    script::{Actor, Role, STEPS},
 };
 use crate::{applications, sys};
 use bytes::Bytes;
 use pointsman_core::log::copy::Fetched;
 use pointsman_sandbox::client::{
-    batch::{Record, Stamp, decode, encode},
+    batch::{Stamp, decode, encode},
     connection::Connection,
 };
-use pointsman_testkit::rng::Rng;
-use pointsman_wire::{ApiKey, Struct, Value, batch::TRANSACTIONAL, builder::restamp};
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
+use pointsman_testkit::{
+    judge::{Extent, Outcome, Read, Write},
+    rng::Rng,
 };
-use tokio::time::sleep;
+use pointsman_wire::{ApiKey, Struct, Value, batch::TRANSACTIONAL, builder::restamp};
+use std::{collections::VecDeque, time::Duration};
+use tokio::time::{sleep, timeout};
 
 const PRODUCE: (ApiKey, i16) = (ApiKey::PRODUCE, 9);
 const BACKOFF: Duration = Duration::from_millis(50);
+pub(super) const LONGEST_BACKOFF: Duration = Duration::from_millis(800);
+/// A topic counts as not served if no Fetch succeeds for so long.
+const PROBED_FOR: Duration = Duration::from_millis(200);
 /// Requests of a producer in flight.
 const PIPELINED: i32 = 3;
-/// The most that a counting producer begins.
-pub(super) const TRANSACTIONS: u32 = 15;
 const EMPTY_FETCHES: usize = 8;
 const RETRIABLE: [i16; 11] = [3, 5, 6, 7, 14, 15, 16, 19, 20, 51, 74];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    Idempotent,
-    Plain,
-    Consumer,
-    Transactional,
-    Creator,
-    /// One producer for all its transactions, which are open nearly all the time.
-    Lasting,
-    /// An idempotent producer in the partitions of the transactions.
-    Neighbour,
-}
-
 pub(super) struct Client {
+    author: Author,
     addresses: Vec<String>,
     rng: Rng,
     history: History,
     connection: Option<Connection>,
     backoff: Duration,
-    /// Its group, its transactional id, and the beginning of its values.
-    name: String,
     /// The last offset whose commit was acknowledged.
     committed: Option<i64>,
-    /// The highest offset that it has tried to commit in a transaction.
-    tried: i64,
-}
-
-impl Role {
-    /// Each with the percentage of days that have it.
-    pub(super) const ALL: [(Self, usize); 5] = [
-        (Self::Idempotent, 85),
-        (Self::Plain, 25),
-        (Self::Consumer, 50),
-        (Self::Transactional, 20),
-        (Self::Creator, 10),
-    ];
-    /// The same with long transactions.
-    pub(super) const JOURNALED: [(Self, usize); 5] = [
-        (Self::Idempotent, 100),
-        (Self::Lasting, 100),
-        (Self::Lasting, 60),
-        (Self::Neighbour, 50),
-        (Self::Transactional, 30),
-    ];
-    /// The same for a day of transactions.
-    pub(super) const TRANSACTING: [(Self, usize); 3] =
-        [(Self::Idempotent, 100), (Self::Transactional, 100), (Self::Transactional, 50)];
 }
 
 impl Client {
-    pub(super) fn new(addresses: Vec<String>, rng: Rng, history: History) -> Self {
-        Self {
-            addresses,
-            rng,
-            history,
-            connection: None,
-            backoff: BACKOFF,
-            name: "judge".into(),
-            committed: None,
-            tried: 0,
-        }
+    pub(super) fn new(author: Author, addresses: Vec<String>, rng: Rng, history: History) -> Self {
+        Self { author, addresses, rng, history, connection: None, backoff: BACKOFF, committed: None }
     }
 
-    /// Acts at these times, and once more, which is after the loss.
-    pub(super) async fn play(mut self, role: Role, number: usize, times: [Duration; STEPS]) {
-        self.name = format!("{role:?}{number}");
+    /// Acts at its times, which count from `start`, and once more, which is after the loss.
+    pub(super) async fn play(mut self, actor: Actor, start: Duration) {
+        let (role, times) = (actor.role, actor.times.map(|time| start + time));
         if role == Role::Lasting {
-            return self.keep_transacting(times).await;
+            return self.keep_transacting(times, actor).await;
         }
         let producer = if matches!(role, Role::Idempotent | Role::Neighbour) {
-            self.producer(None).await.unwrap_or(Stamp::NONE)
+            self.producer().await.unwrap_or(Stamp::NONE)
         } else {
             Stamp::NONE
         };
         for (step, at) in (0..).zip(times.into_iter().chain([times[STEPS - 1] + BACKOFF])) {
             sleep(at.saturating_sub(sys::now())).await;
-            self.check_commit().await;
+            if self.committed.is_some() {
+                self.look_up().await;
+            }
+            let misses_answers =
+                actor.misses_answers && producer.id >= 0 && usize::try_from(step) == Ok(STEPS - 1);
             match role {
-                Role::Idempotent | Role::Plain => self.write(LOG, producer, step).await,
+                Role::Idempotent | Role::Plain => self.write(LOG, producer, step, misses_answers).await,
                 Role::Consumer => self.consume().await,
-                Role::Transactional => _ = self.transact(step).await,
+                Role::Transactional => self.transact(step).await,
                 Role::Creator if step == 1 => self.create().await,
                 Role::Neighbour => {
-                    self.write(OUTPUT, producer, step).await;
-                    self.read_output().await;
+                    self.write(OUTPUT, producer, step, misses_answers).await;
+                    self.sample(OUTPUT, 0).await;
                 }
-                Role::Creator | Role::Lasting => {}
+                Role::Creator | Role::Lasting | Role::Counting => {}
             }
         }
         if role == Role::Transactional {
             // A failed transaction would hide later ones from the judge until its time-out.
-            let _ = self.producer(Some(&self.name.clone())).await;
+            let _ = self.producer().await;
         }
     }
 
-    /// All committed records.
-    pub(super) async fn read_all(mut self) -> BTreeMap<Place, String> {
-        let (mut found, created) = (BTreeMap::new(), self.history.told().topics.clone());
-        let listed = self
-            .call((ApiKey::METADATA, 9), &Struct::new().with("Topics", Value::Null))
-            .await
-            .unwrap_or_default();
-        for topic in [LOG, OUTPUT].into_iter().chain(created.iter().map(String::as_str)) {
-            if !listed.structs("Topics").any(|of| of.str("Name") == topic) {
-                self.fail(&format!("topic {topic} is missing"));
-                continue;
-            }
-            for index in 0..2 {
-                let (mut next, mut empty) = (0, 0);
-                while let Some((records, end)) = self.fetch((topic, index), &mut next).await {
-                    // After a jump nothing may precede the end.
-                    empty += usize::from(records.is_empty());
-                    found.extend(records);
-                    if next >= end || empty > EMPTY_FETCHES {
-                        break;
-                    }
+    /// Takes a snapshot of each topic.
+    pub(super) async fn read_all(mut self) {
+        let request = Struct::new().with("Topics", Value::Null);
+        let listed = self.call((ApiKey::METADATA, 9), &request).await.unwrap_or_default();
+        let names = self.history.notes().names.clone();
+        for topic in &names {
+            let reader = self.history.notes().add_reader(topic, &self.author, Extent::Snapshot);
+            if listed.structs("Topics").any(|entry| entry.str("Name") == topic) {
+                for partition in 0..PARTITIONS {
+                    self.read_to_end((topic, partition), reader).await;
                 }
+            } else {
+                self.note_read_error(topic, reader, format!("topic {topic} is missing"));
             }
         }
-        found
+    }
+
+    /// The topics that it cannot read.
+    pub(super) async fn refused_topics(mut self) -> Vec<String> {
+        let (names, mut refused) = (self.history.notes().names.clone(), Vec::new());
+        for topic in names {
+            (self.connection, self.backoff) = (None, BACKOFF);
+            if timeout(PROBED_FOR, self.sample(&topic, 0)).await.is_err() {
+                refused.push(topic);
+            }
+        }
+        refused
+    }
+
+    async fn read_to_end(&mut self, partition: (&str, u16), reader: usize) {
+        let (mut next, mut empty) = (0, 0);
+        while let Some((count, end)) = self.fetch(partition, reader, &mut next).await {
+            // After a jump nothing may precede the end.
+            empty += usize::from(count == 0);
+            if next >= end || empty > EMPTY_FETCHES {
+                break;
+            }
+        }
     }
 
     /// Sends pipelined requests, each for both partitions, and resends them from the first that fails.
-    async fn write(&mut self, topic: &str, producer: Stamp, step: i32) {
+    async fn write(&mut self, topic: &str, producer: Stamp, step: i32, mut misses_answers: bool) {
         let mut due = VecDeque::from_iter(step * PIPELINED..(step + 1) * PIPELINED);
-        let mut misses_answers =
-            producer.id >= 0 && usize::try_from(step) == Ok(STEPS - 1) && self.rng.chance(30);
         while !due.is_empty() {
             // Without a sequence, an error for one of several requests reorders them on any cluster.
             let window = due.iter().take(if producer.id < 0 { 1 } else { due.len() });
@@ -166,16 +135,16 @@ impl Client {
             );
             let connection = self.connect().await;
             let sent = Vec::from_iter(
-                requests.iter().map_while(|of| connection.submit(PRODUCE.0.0, PRODUCE.1, of).ok()),
+                requests.iter().map_while(|request| connection.submit(PRODUCE.0.0, PRODUCE.1, request).ok()),
             );
             let mut has_failed = std::mem::take(&mut misses_answers) || sent.is_empty();
             for answer in sent {
-                match answer.get().await.ok().map(|answer| (error(&answer), answer)) {
+                match answer.get().await.ok().map(|answer| (error_code(&answer), answer)) {
                     Some((0, answer)) if !has_failed => {
                         self.note_written(topic, &answer, due.pop_front().unwrap_or(0));
                     }
                     Some((code, _)) if !has_failed && !RETRIABLE.contains(&code) => {
-                        return self.fail(&format!("Produce has error {code}"));
+                        return self.note_write_error(topic, format!("Produce has error {code}"));
                     }
                     _ => has_failed = true,
                 }
@@ -187,92 +156,60 @@ impl Client {
     }
 
     async fn consume(&mut self) {
-        let mut next = self.committed.unwrap_or(0);
-        let Some((records, _)) = self.fetch((LOG, 0), &mut next).await else { return };
-        self.history
-            .told()
-            .records
-            .extend(records.into_iter().map(|(place, value)| ("consumed", place, value)));
-        if self.call((ApiKey::OFFSET_COMMIT, 5), &self.commit(Struct::new(), next)).await.is_ok() {
-            self.committed = Some(next);
-        }
-    }
-
-    /// Writes to two partitions, and commits what it has read. An error ends the attempt, as it does for an application.
-    async fn transact(&mut self, number: i32) -> Result<(), i16> {
-        let (name, mut next) = (self.name.clone(), self.committed.unwrap_or(0));
-        let (producer, value) = (self.producer(Some(&name)).await?, format!("{name}#{number}"));
-        self.fetch((LOG, 0), &mut next).await;
-        self.history.told().uncommitted.insert(value.clone());
-        let own = Struct::new()
-            .with("TransactionalId", &*name)
-            .with("ProducerId", producer.id)
-            .with("ProducerEpoch", producer.epoch);
-        let partitions = Struct::new()
-            .with("V3AndBelowTransactionalId", &*name)
-            .with("V3AndBelowProducerId", producer.id)
-            .with("V3AndBelowProducerEpoch", producer.epoch)
-            .with(
-                "V3AndBelowTopics",
-                vec![named(OUTPUT).with("Partitions", vec![Value::from(0), Value::from(1)])],
-            );
-        self.call((ApiKey::ADD_PARTITIONS_TO_TXN, 3), &partitions).await?;
-        let written = self
-            .call(PRODUCE, &self.produce(OUTPUT, producer, number).with("TransactionalId", &*name))
-            .await?;
-        self.call((ApiKey::ADD_OFFSETS_TO_TXN, 3), &own.clone().with("GroupId", &*name)).await?;
-        let commits =
-            self.call((ApiKey::TXN_OFFSET_COMMIT, 2), &self.commit(own.clone(), next)).await.is_ok()
-                && self.rng.chance(80);
-        self.history.told().uncommitted.retain(|known| !commits || *known != value);
-        let ended = self.call((ApiKey::END_TXN, 3), &own.with("Committed", commits)).await;
-        if ended.is_err() && next > self.tried {
-            let has_offset = self.fetch_commit().await == Some(next);
-            self.history.told().in_doubt.push((value, has_offset));
-        }
-        self.tried = self.tried.max(next);
-        ended?;
-        if commits {
-            self.note_written(OUTPUT, &written, number);
-            self.committed = Some(next);
-        }
-        Ok(())
-    }
-
-    async fn create(&mut self) {
-        let topic = self.name.clone();
-        let request = Struct::new()
-            .with("Topics", vec![named(&topic).with("NumPartitions", 2).with("ReplicationFactor", -1)]);
-        if self.call((ApiKey::CREATE_TOPICS, 4), &request).await.is_ok() {
-            self.history.told().topics.push(topic.clone());
-            if self.rng.chance(50) {
-                self.write(&topic, Stamp::NONE, 0).await;
+        let next = self.sample(LOG, self.committed.unwrap_or(0)).await;
+        self.history.notes().send_offset(&self.author, next, None);
+        match self.call((ApiKey::OFFSET_COMMIT, 5), &self.commit(Struct::new(), next)).await {
+            Ok(_) => {
+                self.history.notes().acknowledge_offset(&self.author);
+                self.committed = Some(next);
+            }
+            Err(code) => {
+                let mut notes = self.history.notes();
+                let reader = notes.add_reader(LOG, &self.author, Extent::Sample);
+                notes.topic(LOG).readers[reader]
+                    .errors
+                    .push(error(format!("OffsetCommit has error {code}"), false));
             }
         }
     }
 
-    async fn fetch_commit(&mut self) -> Option<i64> {
-        let request = Struct::new().with("GroupId", &*self.name).with("Topics", Value::Null);
-        let answer = self.call((ApiKey::OFFSET_FETCH, 5), &request).await.unwrap_or_default();
-        entries(&answer, ["Topics", "Partitions"]).map(|of| of.int("CommittedOffset")).next()
-    }
-
-    async fn check_commit(&mut self) {
-        let Some(committed) = self.committed else { return };
-        let found = self.fetch_commit().await;
-        if found < Some(committed) {
-            self.history.told().setbacks.push((self.name.clone(), found, committed));
+    async fn create(&mut self) {
+        let topic = self.author.name.clone();
+        let entry = named(&topic).with("NumPartitions", i32::from(PARTITIONS)).with("ReplicationFactor", -1);
+        if self.call((ApiKey::CREATE_TOPICS, 4), &Struct::new().with("Topics", vec![entry])).await.is_ok() {
+            self.history.notes().add_topic(&topic);
+            if self.rng.chance(50) {
+                self.write(&topic, Stamp::NONE, 0, false).await;
+            }
         }
     }
 
-    /// The records from `next` on, which moves behind them, and the high watermark.
+    /// Asks for the offset of its group.
+    async fn look_up(&mut self) {
+        let request = Struct::new().with("GroupId", &*self.author.name).with("Topics", Value::Null);
+        let asked = sys::now();
+        let answer = self.call((ApiKey::OFFSET_FETCH, 5), &request).await.unwrap_or_default();
+        let offset =
+            entries(&answer, ["Topics", "Partitions"]).next().map(|entry| entry.int("CommittedOffset"));
+        self.history.notes().look_up(&self.author, asked, offset.and_then(|offset| offset.try_into().ok()));
+    }
+
+    /// Fetches once from partition 0. Returns the offset behind the records.
+    async fn sample(&mut self, topic: &str, mut next: i64) -> i64 {
+        let reader = self.history.notes().add_reader(topic, &self.author, Extent::Sample);
+        self.fetch((topic, 0), reader, &mut next).await;
+        next
+    }
+
+    /// Notes the records from `next` on, which moves behind them. Returns their number, and the high watermark.
     async fn fetch(
         &mut self,
-        (topic, index): (&str, i32),
+        (topic, index): (&str, u16),
+        reader: usize,
         next: &mut i64,
-    ) -> Option<(Vec<(Place, String)>, i64)> {
+    ) -> Option<(usize, i64)> {
         let partition = Struct::new()
-            .with("Partition", index)
+            .with("Partition", i32::from(index))
             .with("FetchOffset", *next)
             .with("PartitionMaxBytes", 1 << 20);
         let topics = vec![Struct::new().with("Topic", topic).with("Partitions", vec![partition])];
@@ -283,46 +220,60 @@ impl Client {
             .with("MinBytes", 1);
         let answer = self.call((ApiKey::FETCH, 11), &request.with("Topics", topics)).await;
         let answer = answer
-            .inspect_err(|code| self.fail(&format!("a Fetch of {topic} at {next} has error {code}")))
+            .inspect_err(|code| {
+                self.note_read_error(topic, reader, format!("a Fetch at {next} has error {code}"))
+            })
             .ok()?;
-        let (fetched, mut records) =
+        let (fetched, mut reads) =
             (Fetched::from(entries(&answer, ["Responses", "Partitions"]).next()?.clone()), Vec::new());
         for batch in fetched.batches().expect("sound batches") {
             if batch.is_committed {
-                let decoded =
-                    decode(&Bytes::copy_from_slice(batch.bytes), *next).expect("sound records").records;
-                records.extend(decoded.into_iter().map(|of| {
-                    (
-                        (topic.to_owned(), index, of.offset),
-                        String::from_utf8_lossy(&of.record.value.unwrap_or_default()).into_owned(),
-                    )
-                }));
+                for stored in
+                    decode(&Bytes::copy_from_slice(batch.bytes), *next).expect("sound records").records
+                {
+                    let (id, offset) = (applications::id_of(&stored.record), stored.offset.cast_unsigned());
+                    tracing::debug!("{} reads {id} at {offset}", self.author.name);
+                    reads.push(Read { at: sys::now(), id, partition: index.into(), offset, epoch: 0 });
+                }
             }
             *next = batch.end();
         }
-        Some((records, if fetched.end < 0 { i64::MAX } else { fetched.end }))
+        let count = reads.len();
+        self.history.notes().topic(topic).readers[reader].reads.extend(reads);
+        Some((count, if fetched.end < 0 { i64::MAX } else { fetched.end }))
     }
 
-    async fn producer(&mut self, transactional_id: Option<&str>) -> Result<Stamp, i16> {
-        let timeout_ms = match &self.name {
-            name if name.starts_with("Lasting") => 900_000,
-            name if name.starts_with("Counting") => 20_000,
-            _ => 3_000,
-        };
-        let request =
-            Struct::new().with("TransactionalId", transactional_id).with("TransactionTimeoutMs", timeout_ms);
-        let answer = self.call((ApiKey::INIT_PRODUCER_ID, 1), &request).await?;
+    /// An error is fatal.
+    async fn producer(&mut self) -> Result<Stamp, i16> {
+        let timeout_ms = i32::try_from(self.transaction_timeout().as_millis()).unwrap_or(i32::MAX);
+        let request = Struct::new()
+            .with("TransactionalId", self.author.transacts().then_some(&*self.author.name))
+            .with("TransactionTimeoutMs", timeout_ms);
+        let answer = self.call((ApiKey::INIT_PRODUCER_ID, 1), &request).await;
+        let answer = answer
+            .inspect_err(|code| self.note_write_error(OUTPUT, format!("InitProducerId has error {code}")))?;
         Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 })
     }
 
+    fn transaction_timeout(&self) -> Duration {
+        Duration::from_secs(match self.author.role {
+            Role::Lasting => 900,
+            Role::Counting => 20,
+            _ => 3,
+        })
+    }
+
+    /// Its records count as sent.
     fn produce(&self, topic: &str, producer: Stamp, number: i32) -> Struct {
-        let record = Record::now(None, Some(format!("{}#{number}", self.name).into()));
-        let mut batch = encode(&[record], if producer.id < 0 { Stamp::NONE } else { producer }).to_vec();
-        if topic == OUTPUT && !self.name.starts_with("Neighbour") {
-            restamp(&mut batch, 0, TRANSACTIONAL);
-        }
-        let partitions = Vec::from_iter((0..2).map(|index: i32| {
-            Struct::new().with("Index", index).with("Records", Bytes::from(batch.clone()))
+        self.history.notes().send(topic, &self.author, number);
+        let partitions = Vec::from_iter((0..PARTITIONS).map(|index| {
+            let record =
+                applications::record(&Write { id: self.author.id(number, index), ..Write::default() }, 8);
+            let mut batch = encode(&[record], if producer.id < 0 { Stamp::NONE } else { producer }).to_vec();
+            if self.author.transacts() {
+                restamp(&mut batch, 0, TRANSACTIONAL);
+            }
+            Struct::new().with("Index", i32::from(index)).with("Records", Bytes::from(batch))
         }));
         Struct::new()
             .with("Acks", -1)
@@ -333,20 +284,29 @@ impl Client {
     fn commit(&self, request: Struct, offset: i64) -> Struct {
         let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", offset);
         request
-            .with("GroupId", &*self.name)
+            .with("GroupId", &*self.author.name)
             .with("Topics", vec![named(LOG).with("Partitions", vec![partition])])
     }
 
+    /// The records of a transaction count as acknowledged only with its commit.
     fn note_written(&self, topic: &str, answer: &Struct, number: i32) {
-        for of in entries(answer, ["Responses", "PartitionResponses"]) {
-            let place = (topic.to_owned(), of.i32("Index"), of.int("BaseOffset"));
-            tracing::debug!("{}#{number} is acknowledged at {place:?}", self.name);
-            self.history.told().records.push(("acknowledged", place, format!("{}#{number}", self.name)));
+        for write in self.history.notes().records(topic, &self.author, number) {
+            let mut partitions = entries(answer, ["Responses", "PartitionResponses"]);
+            let entry = partitions.find(|entry| entry.int("Index") == i64::from(write.partition));
+            write.offset = entry.map(|entry| entry.int("BaseOffset").cast_unsigned());
+            tracing::debug!("{} is written at {:?}", write.id, write.offset);
+            if write.transaction.is_none() {
+                write.outcome = Outcome::Acknowledged(sys::now());
+            }
         }
     }
 
-    fn fail(&self, what: &str) {
-        self.history.told().faults.push(format!("{}: {what}", self.name));
+    fn note_write_error(&self, topic: &str, message: String) {
+        self.history.notes().writer(topic, &self.author).errors.push(error(message, true));
+    }
+
+    fn note_read_error(&self, topic: &str, reader: usize, message: String) {
+        self.history.notes().topic(topic).readers[reader].errors.push(error(message, true));
     }
 
     /// Returns the answer, or an error that no client retries.
@@ -357,8 +317,12 @@ impl Client {
                 .await
                 .call(key.0, version, request)
                 .await
-                .map(|answer| (error(&answer), answer));
-            tracing::debug!("{}: api {key} ends with {:?}", self.name, answer.as_ref().map(|(code, _)| code));
+                .map(|answer| (error_code(&answer), answer));
+            tracing::debug!(
+                "{}: api {key} ends with {:?}",
+                self.author.name,
+                answer.as_ref().map(|(code, _)| code)
+            );
             match answer {
                 Ok((0, answer)) => return Ok(answer),
                 Ok((code, _)) if !RETRIABLE.contains(&code) => return Err(code),
@@ -374,7 +338,7 @@ impl Client {
                 return self.connection.insert(connection);
             }
             let address = &self.addresses[self.rng.below(self.addresses.len())];
-            kept = Connection::open(address, &applications::client(Vec::new(), &self.name)).await.ok();
+            kept = Connection::open(address, &applications::client(Vec::new(), &self.author.name)).await.ok();
             if kept.is_none() {
                 self.back_off().await;
             }
@@ -384,7 +348,7 @@ impl Client {
     async fn back_off(&mut self) {
         self.connection = None;
         sleep(self.backoff).await;
-        self.backoff = (self.backoff * 2).min(BACKOFF * 16);
+        self.backoff = (self.backoff * 2).min(LONGEST_BACKOFF);
     }
 }
 
@@ -397,10 +361,10 @@ fn entries<'a>(answer: &'a Struct, [outer, inner]: [&'static str; 2]) -> impl It
 }
 
 /// The first error code anywhere in an answer, or 0.
-fn error(answer: &Struct) -> i16 {
+fn error_code(answer: &Struct) -> i16 {
     let own =
         answer.fields().filter(|(name, _)| name.ends_with("ErrorCode")).map(|(name, _)| answer.i16(name));
-    own.chain(answer.fields().flat_map(|(name, _)| answer.structs(name)).map(error))
+    own.chain(answer.fields().flat_map(|(name, _)| answer.structs(name)).map(error_code))
         .find(|code| *code != 0)
         .unwrap_or(0)
 }

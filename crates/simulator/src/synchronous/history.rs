@@ -1,128 +1,190 @@
-//! What clients were told, and its comparison with the logs at the end.
+//! The notes that the clients of a lean day take for the judge. Each request has one record for each partition.
 
-use super::{LOG, OUTPUT};
+use super::script::Role;
+use crate::sys;
+use pointsman_testkit::judge::{
+    Commit, Committer, Day, Error, Extent, OffsetLookup, Outcome, Reader, Topic, Write, Writer,
+};
 use std::{
-    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
-/// A topic, a partition and an offset.
-pub(super) type Place = (String, i32, i64);
+pub(super) const LOG: &str = "log";
+/// The topic of transactions.
+pub(super) const OUTPUT: &str = "output";
+pub(super) const PARTITIONS: u16 = 2;
 
-#[derive(Clone, Default)]
-pub(super) struct History(Arc<Mutex<Told>>);
+#[derive(Clone)]
+pub(super) struct History(Arc<Mutex<Notes>>);
 
-/// Values are `writer#number`.
-#[derive(Default)]
-pub(super) struct Told {
-    /// Acknowledged and consumed records, each with a word for that.
-    pub(super) records: Vec<(&'static str, Place, String)>,
-    /// The values of transactions whose commit was not asked for.
-    pub(super) uncommitted: BTreeSet<String>,
-    /// The values of transactions whose end has failed, and whether their group had their offset afterwards.
-    pub(super) in_doubt: Vec<(String, bool)>,
-    /// Topics whose creation was acknowledged.
-    pub(super) topics: Vec<String>,
-    /// The errors that have ended transactions, and whether all their records had been acknowledged.
-    pub(super) refusals: Vec<(String, bool)>,
-    /// Groups that have got a lower offset than they have committed, with both.
-    pub(super) setbacks: Vec<(String, Option<i64>, i64)>,
-    /// What clients have noticed themselves.
-    pub(super) faults: Vec<String>,
-    /// A topic was not in sync at a failover. Its last records have new offsets, and so have those of its transactions.
-    pub(super) has_waited: bool,
-    /// On a day with a lagging copy: the first cluster is gone.
-    pub(super) is_lost: bool,
+pub(super) struct Notes {
+    pub(super) day: Day,
+    /// Those of the day's topics.
+    pub(super) names: Vec<String>,
+    /// A cluster was lost.
+    pub(super) has_loss: bool,
 }
 
-impl Told {
-    /// After a wait the uncopied offsets are a gap, and all positions in it lead to the same record.
-    fn lost_commits(&self, found: &BTreeMap<Place, String>) -> impl Iterator<Item = String> {
-        let place = |offset| (LOG.to_owned(), 0, offset);
-        let lost = self.setbacks.iter().filter(move |(_, got, committed)| {
-            let is_same = |got| found.range(place(got)..place(*committed)).next().is_none();
-            !(self.has_waited && got.is_some_and(is_same))
-        });
-        lost.map(|(group, got, committed)| {
-            format!("{group}: the acknowledged commit {committed} has gone back to {got:?}")
-        })
-    }
+/// A client.
+#[derive(Clone)]
+pub(super) struct Author {
+    /// Its group, its transactional id, and the beginning of the ids of its records.
+    pub(super) name: String,
+    pub(super) role: Role,
 }
 
 impl History {
-    pub(super) fn told(&self) -> MutexGuard<'_, Told> {
+    /// `delay` and `settling`: see [`Day`].
+    pub(super) fn new(delay: Duration, settling: Duration) -> Self {
+        let day = Day { delay, settling, is_virtual: true, ..Day::default() };
+        let mut notes = Notes { day, names: Vec::new(), has_loss: false };
+        notes.add_topic(LOG);
+        notes.add_topic(OUTPUT);
+        Self(Arc::new(Mutex::new(notes)))
+    }
+
+    pub(super) fn notes(&self) -> MutexGuard<'_, Notes> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    /// After a loss. An instance that crashes forgets the producers of which the journal has nothing yet.
-    pub(super) fn judge_refusals(&self, must_go_on: bool, has_crashed: bool) {
-        let mut told = self.told();
-        let refusals = std::mem::take(&mut told.refusals).into_iter();
-        told.faults.extend(
-            refusals
-                .filter(|(_, was_flushed)| must_go_on && (*was_flushed || !has_crashed))
-                .map(|(what, _)| what),
-        );
+impl Notes {
+    /// Its creation was acknowledged.
+    pub(super) fn add_topic(&mut self, name: &str) {
+        self.names.push(name.to_owned());
+        self.day.topics.push(Topic {
+            has_two_clusters: true,
+            has_consecutive_offsets: name == LOG,
+            ..Topic::default()
+        });
     }
 
-    pub(super) fn judge(&self, found: &BTreeMap<Place, String>, has_crashed: bool) -> Vec<String> {
-        let told = self.told();
-        let parts = |value: &String| found.values().filter(|known| *known == value).count();
-        let has_moved = |place: &Place, value| {
-            told.has_waited
-                && found
-                    .range(place.clone()..(place.0.clone(), place.1, i64::MAX))
-                    .any(|(_, known)| known == value)
-        };
-        let lost = told
-            .records
-            .iter()
-            .filter(|(_, place, value)| found.get(place) != Some(value) && !has_moved(place, value));
-        let mut faults = Vec::from_iter(
-            lost.map(|(how, place, value)| format!("the {how} record {value} is not at {place:?}")),
-        );
-        let (mut seen, mut last, mut next) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
-        for (place @ (topic, index, offset), value) in found {
-            let (writer, number) = value.split_once('#').unwrap_or_default();
-            let (is_first, number) = (seen.insert((topic, index, value)), number.parse::<i32>().ok());
-            let checks = [
-                ("is no client's record", number.is_none()),
-                (
-                    "is half a transaction",
-                    topic == OUTPUT && !writer.starts_with("Neighbour") && parts(value) < 2,
-                ),
-                ("was not committed", told.uncommitted.contains(value)),
-                (
-                    "is a duplicate",
-                    !is_first
-                        && (!has_crashed || writer.starts_with("Lasting"))
-                        && !writer.starts_with("Plain")
-                        && !writer.starts_with("Creator"),
-                ),
-                ("is out of order", is_first && last.insert((topic, index, writer), number) > Some(number)),
-                (
-                    "follows a jump",
-                    topic == LOG
-                        && !told.has_waited
-                        && next.insert(index, offset + 1).unwrap_or(0) != *offset,
-                ),
-            ];
-            faults.extend(
-                checks
-                    .iter()
-                    .filter(|(_, is_so)| *is_so)
-                    .map(|(what, _)| format!("{value} at {place:?} {what}")),
-            );
-        }
-        for (value, has_offset) in &told.in_doubt {
-            match (has_offset, parts(value)) {
-                (true, 0 | 1) => faults.push(format!("{value} has its offset without its records")),
-                (false, 1..) => {
-                    faults.push(format!("{value} has records without its offset"));
-                }
-                _ => {}
-            }
-        }
-        faults.into_iter().chain(told.lost_commits(found)).chain(told.faults.clone()).collect()
+    pub(super) fn topic(&mut self, name: &str) -> &mut Topic {
+        let index = self.index(name);
+        &mut self.day.topics[index]
     }
+
+    pub(super) fn writer(&mut self, topic: &str, author: &Author) -> &mut Writer {
+        let writers = &mut self.topic(topic).writers;
+        let index = writers.iter().position(|writer| writer.name == author.name).unwrap_or_else(|| {
+            let is_idempotent = !matches!(author.role, Role::Plain | Role::Creator);
+            writers.push(Writer {
+                name: author.name.clone(),
+                is_idempotent,
+                is_optional: true,
+                ..Writer::default()
+            });
+            writers.len() - 1
+        });
+        &mut writers[index]
+    }
+
+    /// Returns its index among the readers of its topic.
+    pub(super) fn add_reader(&mut self, topic: &str, author: &Author, extent: Extent) -> usize {
+        let (readers, name) = (&mut self.topic(topic).readers, format!("{topic}.{}", author.name));
+        readers.push(Reader {
+            name,
+            extent,
+            started: sys::now(),
+            partitions: PARTITIONS.into(),
+            ..Reader::default()
+        });
+        readers.len() - 1
+    }
+
+    /// Notes the records of a request, unless they are resent. Those of a transaction count as aborted until a commit is sent.
+    pub(super) fn send(&mut self, topic: &str, author: &Author, number: i32) {
+        if self.records(topic, author, number).next().is_some() {
+            return;
+        }
+        let writes = (0..PARTITIONS).map(|partition| Write {
+            id: author.id(number, partition),
+            key: format!("{}/{partition}", author.name),
+            partition: partition.into(),
+            transaction: author.transacts().then_some(number.cast_unsigned().into()),
+            sent: sys::now(),
+            outcome: if author.transacts() { Outcome::Aborted } else { Outcome::Unknown },
+            ..Write::default()
+        });
+        self.writer(topic, author).writes.extend(writes);
+    }
+
+    /// The records of a request.
+    pub(super) fn records(
+        &mut self,
+        topic: &str,
+        author: &Author,
+        number: i32,
+    ) -> impl Iterator<Item = &mut Write> {
+        let ids = author.ids(number);
+        self.writer(topic, author).writes.iter_mut().filter(move |write| ids.contains(&write.id))
+    }
+
+    /// Notes an offset for partition 0 of [`LOG`], alone or in the transaction with this number.
+    pub(super) fn send_offset(&mut self, author: &Author, offset: i64, transaction: Option<i32>) {
+        self.committer(author).commits.push(Commit {
+            offset: offset.cast_unsigned(),
+            sent: sys::now(),
+            outcome: transaction.map_or(Outcome::Unknown, |_| Outcome::Aborted),
+            records: transaction.map(|number| author.ids(number)).unwrap_or_default(),
+        });
+    }
+
+    /// The last offset, which was in no transaction, is acknowledged.
+    pub(super) fn acknowledge_offset(&mut self, author: &Author) {
+        if let Some(commit) = self.committer(author).commits.last_mut() {
+            commit.outcome = Outcome::Acknowledged(sys::now());
+        }
+    }
+
+    /// The commit of a transaction is sent, or acknowledged.
+    pub(super) fn commit(&mut self, author: &Author, number: i32, outcome: Outcome) {
+        for write in self.records(OUTPUT, author, number) {
+            write.outcome = outcome;
+            write.commit_sent.get_or_insert_with(sys::now);
+        }
+        let ids = author.ids(number);
+        for commit in self.committer(author).commits.iter_mut().filter(|commit| commit.records == ids) {
+            commit.outcome = outcome;
+        }
+    }
+
+    pub(super) fn look_up(&mut self, author: &Author, asked: Duration, offset: Option<u64>) {
+        self.committer(author).lookups.push(OffsetLookup { asked, at: sys::now(), offset });
+    }
+
+    fn committer(&mut self, author: &Author) -> &mut Committer {
+        let output = self.index(OUTPUT);
+        let committers = &mut self.topic(LOG).committers;
+        let index =
+            committers.iter().position(|committer| committer.name == author.name).unwrap_or_else(|| {
+                committers.push(Committer { name: author.name.clone(), output, ..Committer::default() });
+                committers.len() - 1
+            });
+        &mut committers[index]
+    }
+
+    fn index(&self, topic: &str) -> usize {
+        self.names.iter().position(|name| name == topic).expect("a topic of the day")
+    }
+}
+
+impl Author {
+    pub(super) fn id(&self, number: i32, partition: u16) -> String {
+        format!("{}#{number}.{partition}", self.name)
+    }
+
+    pub(super) fn transacts(&self) -> bool {
+        matches!(self.role, Role::Transactional | Role::Lasting | Role::Counting)
+    }
+
+    fn ids(&self, number: i32) -> Vec<String> {
+        (0..PARTITIONS).map(|partition| self.id(number, partition)).collect()
+    }
+}
+
+/// An error that an application gets now.
+pub(super) fn error(message: String, is_fatal: bool) -> Error {
+    Error { at: sys::now(), is_fatal, message }
 }

@@ -1,191 +1,152 @@
-//! A lean day with `replication: synchronous`: a few requests around the loss of the active cluster, often with a standby in trouble.
+//! A lean day with replication: a few requests around the loss of the active cluster, often with a standby in trouble.
+//!
+//! Pointsman's status only says when to take the next step. The judge learns what the simulator did, what clients saw and what brokers held.
 
+pub(crate) mod cases;
 mod clients;
 mod history;
 mod lagging;
+mod script;
+
+pub(crate) use script::Script;
 
 use crate::{
     family, log,
     operator::is_closed,
     plan::Fault,
-    setup::{Setup, Synchronous},
-    stage::{PATIENCE, Stage},
+    setup::Setup,
+    stage::{PATIENCE, Stage, committed_ids, journaled_ids},
     sys,
 };
-use clients::{Client, Role};
-use history::{History, Place};
-use pointsman_testkit::rng::Rng;
+use clients::{Client, LONGEST_BACKOFF};
+use history::{Author, History, LOG, OUTPUT, PARTITIONS};
+use pointsman_sandbox::{Action, Injected};
+use pointsman_testkit::{
+    judge::{
+        Class, Copied, Incident, Loss,
+        promises::{Event, Mode},
+    },
+    rng::Rng,
+};
+use pointsman_wire::ApiKey;
+use script::{Ending, Role, Round, Trouble};
 use serde_json::Value;
-use std::{collections::BTreeMap, mem::ManuallyDrop, time::Duration};
+use std::{mem::ManuallyDrop, time::Duration};
 
-const LOG: &str = "log";
-/// The topic of transactions.
-const OUTPUT: &str = "output";
 const PROCESS: &str = "clients";
-/// How often each client acts before a loss.
-const STEPS: usize = 3;
-/// The time from a crash until its clients have resent their requests.
-const RECONNECT: Duration = Duration::from_millis(500);
-
-/// What happens before a loss.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Trouble {
-    None,
-    StandbyHangs,
-    /// It takes no copies, and answers everything else.
-    StandbyRefuses,
-    StandbyDies,
-    Cut,
-    Crash,
-    Switch,
-}
 
 struct Day {
     stage: Stage,
     history: History,
     /// The active cluster and the standby.
     clusters: [&'static str; 2],
-    /// An instance has died together with a cluster, so duplicates are allowed.
-    has_crashed: bool,
-    failovers: usize,
+    /// The events that concern all topics.
+    incidents: Vec<Incident>,
+    /// The trouble that goes on, with its beginning.
+    trouble: Option<(Trouble, Duration)>,
+    /// The place among the incidents of the failover whose cluster is still lost.
+    outage: Option<usize>,
+    /// The clients so far.
+    clients: usize,
 }
 
-/// A summary, and the faults.
-pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), String> {
-    let (stage, clusters) = (Stage::new(setup, rng)?, [setup.chains[0][0], setup.chains[0][1]]);
+/// Plays a script, or draws one and leaves it there. Returns a summary, and the faults.
+pub(crate) fn play(
+    setup: &Setup,
+    script: &mut Option<Script>,
+    rng: Rng,
+) -> Result<(String, Vec<String>), String> {
     // The process ends next, which frees everything faster.
-    let mut day = ManuallyDrop::new(Day {
-        stage,
-        history: History::default(),
-        clusters,
-        has_crashed: false,
-        failovers: 0,
-    });
-    [LOG, OUTPUT].iter().try_for_each(|topic| day.stage.create_topic(0, topic, 2, false))?;
-    (0..setup.instances).for_each(|instance| day.stage.start_instance(instance));
-    if setup.synchronous.is_none() {
-        let faults = day.lose_lagging_cluster()?;
-        return Ok((format!("{:.0?}, digest {:016x}", sys::now(), sys::digest()), faults));
-    }
-    day.lose_cluster(0)?;
-    if day.stage.rng.chance(10) {
-        if day.failovers > 0 && day.stage.rng.chance(50) {
-            day.stage.replace_lost()?;
-        } else {
-            day.stage.bring_back()?;
+    let mut day = ManuallyDrop::new(Day::start(setup, rng)?);
+    family::branch(&mut day.stage)?;
+    let mut endings = Vec::new();
+    match script.get_or_insert_with(|| Script::draw(setup, &mut day.stage.rng)) {
+        Script::Asynchronous(lag) => day.lose_lagging_cluster(lag)?,
+        Script::Synchronous(rounds) => {
+            for round in rounds {
+                if !endings.is_empty() {
+                    day.end_outage(round.replaces)?;
+                    day.await_protected()?;
+                }
+                endings.push(day.lose_cluster(round)?);
+            }
+            day.read_all()?;
         }
-        day.lose_cluster(1)?;
     }
-    let found = day.read_all()?;
-    let summary = format!(
-        "{:.0?}, {} failovers, {} records, digest {:016x}",
-        sys::now(),
-        day.failovers,
-        found.len(),
-        sys::digest()
-    );
-    Ok((summary, day.history.judge(&found, day.has_crashed)))
+    Ok((format!("{:.0?}, {endings:?}, digest {:016x}", sys::now(), sys::digest()), day.judge()))
 }
 
 impl Day {
-    fn lose_cluster(&mut self, round: usize) -> Result<(), String> {
-        use Trouble::{Crash, Cut, StandbyDies, StandbyHangs, StandbyRefuses, Switch};
-        self.wait("the standby is not in sync", |chain| {
-            chain["one_log"]["synchronous"]["protected"] == true
-        })?;
-        family::branch(&mut self.stage)?;
-        let are_long = self.stage.setup.has_long_transactions;
-        let transacts = are_long || self.stage.setup.synchronous == Some(Synchronous::Transactions);
-        let (rng, latency) = (&mut self.stage.rng, self.stage.setup.latency);
-        let all = [
-            StandbyHangs,
-            StandbyHangs,
-            StandbyHangs,
-            StandbyRefuses,
-            StandbyRefuses,
-            StandbyDies,
-            Cut,
-            Crash,
-            Switch,
-        ];
-        let trouble = all.get(rng.below(2 * all.len())).copied().unwrap_or(Trouble::None);
-        // A long time lets the standby leave.
-        let time = latency * 40
-            + if trouble != Trouble::None && rng.chance(50) { rng.ms(0, 1_200) } else { Duration::ZERO };
-        // A fleet first hands the topic over to its leader.
-        let is_fleet = self.stage.setup.instances > 1;
-        let (time, last) = match transacts {
-            true => (time + latency * 120 + Duration::from_secs(is_fleet.into()), latency * 100),
-            false => (time, latency * 12),
+    /// Returns when the standby may take over.
+    fn start(setup: &Setup, rng: Rng) -> Result<Self, String> {
+        // An answer has up to four hops, and each can take ten latencies.
+        let delay = setup.latency * 40;
+        let mut day = Self {
+            stage: Stage::new(setup, rng)?,
+            history: History::new(delay, delay + LONGEST_BACKOFF),
+            clusters: [setup.chains[0][0], setup.chains[0][1]],
+            incidents: Vec::new(),
+            trouble: None,
+            outage: None,
+            clients: 0,
         };
-        let (ends_early, hangs, crashes) =
-            (rng.chance(40), rng.chance(10), rng.chance(if are_long { 25 } else { 5 }));
-        log::note(&format!(
-            "{trouble:?} for {time:?}, ends early: {ends_early}; the cluster hangs: {hangs}, with a crash: {crashes}"
-        ));
-        let mut tasks = Vec::new();
-        let roles: &[_] = match (are_long, transacts) {
-            (true, _) => &Role::JOURNALED,
-            (_, true) => &Role::TRANSACTING,
-            _ => &Role::ALL,
-        };
-        for &(role, percent) in roles {
-            if self.stage.rng.chance(percent) {
-                // The last step is in flight at the loss, or has just ended.
-                let mut times = [time, time, last].map(|span| sys::now() + time - self.part_of(span));
-                times.sort_unstable();
-                let client = self.client().play(role, round * Role::ALL.len() + tasks.len(), times);
-                tasks.push((role, self.stage.machine.spawn(PROCESS, client)));
-            }
+        [LOG, OUTPUT].iter().try_for_each(|topic| day.stage.create_topic(0, topic, PARTITIONS, false))?;
+        (0..setup.instances).for_each(|instance| day.stage.start_instance(instance));
+        if setup.is_lagging { day.copy_input() } else { day.await_protected() }?;
+        Ok(day)
+    }
+
+    fn lose_cluster(&mut self, round: &Round) -> Result<Ending, String> {
+        let (start, mut tasks) = (sys::now(), Vec::new());
+        for &actor in &round.clients {
+            let client = self.client(actor.role).play(actor, start);
+            tasks.push((actor.role, self.stage.machine.spawn(PROCESS, client)));
         }
-        let (loss, calm) = (sys::now() + time, self.part_of(time / 2));
-        self.stage.machine.run_for(calm);
-        self.begin(trouble)?;
-        let is_recent = loss < sys::now() + RECONNECT;
-        if ends_early || trouble == StandbyDies {
-            let lasts = self.part_of(time - calm);
-            self.stage.machine.run_for(lasts);
+        self.stage.machine.run_for(round.trouble_at);
+        self.begin(round.trouble)?;
+        if let Some(time) = round.trouble_lasts {
+            self.stage.machine.run_for(time);
             self.heal()?;
         }
-        self.stage.machine.run_for(loss.saturating_sub(sys::now()));
+        self.stage.machine.run_for((start + round.loss_at).saturating_sub(sys::now()));
         self.heal()?;
-        log::note(&format!("{} is lost", self.clusters[0]));
-        self.stage.lose(self.clusters[0], hangs);
-        // A crash shortly before also loses what is known of the requests in flight.
-        self.has_crashed |= crashes || (trouble == Crash && is_recent);
-        if crashes && are_long {
-            // Before or amid the replay.
-            let after = self.part_of(Duration::from_millis(100) + latency * 100);
-            self.stage.machine.run_for(after);
+        let since = self.lose(round.hangs, round.crash)?;
+        let ending = self.await_ending(since, round.trouble != Trouble::None || round.crash.is_some())?;
+        if round.ending.is_some_and(|meant| meant != ending) {
+            return Err(format!("the case has missed its situation: its loss ends as {ending:?}"));
         }
-        if crashes {
-            self.begin(Crash)?;
+        for (role, mut task) in tasks {
+            self.stage
+                .machine
+                .finish(&mut task, PATIENCE)
+                .ok_or_else(|| format!("the client {role:?} is stuck"))?;
         }
-        let before = self.failovers;
-        self.await_failover(trouble == Trouble::None && !crashes)?;
-        tasks.iter_mut().try_for_each(|(role, task)| {
-            self.stage.machine.finish(task, PATIENCE).ok_or_else(|| format!("the client {role:?} is stuck"))
-        })?;
-        // A switch can abort a transaction whose end is in flight. So does a restart while no cluster serves.
-        let must_go_on = self.failovers > before && trouble != Switch && !self.history.told().has_waited;
-        self.history.judge_refusals(must_go_on, crashes || trouble == Crash);
-        Ok(())
+        Ok(ending)
     }
 
     fn begin(&mut self, trouble: Trouble) -> Result<(), String> {
-        let (stage, standby) = (&mut self.stage, self.clusters[1]);
+        log::note(&format!("trouble: {trouble:?}"));
+        let (stage, [active, standby], since) = (&mut self.stage, self.clusters, sys::now());
+        self.trouble = Some((trouble, since));
         match trouble {
             Trouble::None => {}
             Trouble::StandbyHangs => stage.lose(standby, true),
             Trouble::StandbyDies => stage.lose(standby, false),
-            Trouble::StandbyRefuses => stage.refuse_produces(standby, Some(LOG)),
-            Trouble::Cut => stage.strike(Fault::Cut { percent: 50 })?,
-            Trouble::Crash => {
-                let (instance, down) = (stage.rng.below(stage.setup.instances), stage.rng.ms(0, 50));
-                stage.strike(Fault::Crash { instance, down })?;
+            Trouble::StandbyRefuses(topic) => stage.refuse_produces(standby, Some(topic)),
+            Trouble::Unread => {
+                let broker = Some(stage.rng.below(stage.setup.brokers.into()));
+                stage.inject(
+                    active,
+                    Injected { api: ApiKey::FETCH.0, broker, times: 1 << 30, action: Action::Close },
+                );
             }
+            Trouble::Cut => {
+                stage.strike(Fault::Cut { percent: 50 })?;
+                self.note(Event::Connections, since);
+            }
+            Trouble::Crash => self.crash()?,
             Trouble::Switch => {
-                self.stage.poll(|stage| {
+                stage.poll(|stage| {
                     let command = stage.begin_switch(0, standby);
                     stage.complete(command)?;
                     (stage.active(0)? == standby)
@@ -193,18 +154,50 @@ impl Day {
                         .ok_or_else(|| "the switch was cancelled".to_owned())
                 })?;
                 self.clusters.reverse();
+                self.note(Event::Switch, since);
+                self.note_move(since);
             }
         }
         Ok(())
     }
 
     fn heal(&mut self) -> Result<(), String> {
+        let Some((trouble, since)) = self.trouble.take() else { return Ok(()) };
         self.stage.refuse_produces(self.clusters[1], None);
-        self.stage.bring_back()
+        self.stage.bring_back()?;
+        match trouble {
+            Trouble::StandbyHangs | Trouble::StandbyDies | Trouble::StandbyRefuses(_) => {
+                self.note(Event::Standby, since)
+            }
+            Trouble::Unread => self.note(Event::Stall, since),
+            Trouble::None | Trouble::Cut | Trouble::Crash | Trouble::Switch => {}
+        }
+        Ok(())
     }
 
-    /// If the standby may not take all topics over, the lost cluster has to return.
-    fn await_failover(&mut self, must: bool) -> Result<(), String> {
+    fn crash(&mut self) -> Result<(), String> {
+        let (stage, since) = (&mut self.stage, sys::now());
+        let (instance, down) = (stage.rng.below(stage.setup.instances), stage.rng.ms(0, 50));
+        stage.strike(Fault::Crash { instance, down })?;
+        self.note(self.stage.setup.peers.map_or(Event::LoneInstance, |_| Event::Instance), since);
+        Ok(())
+    }
+
+    /// Returns the time of the loss.
+    fn lose(&mut self, hangs: bool, crash: Option<Duration>) -> Result<Duration, String> {
+        let since = sys::now();
+        log::note(&format!("{} is lost", self.clusters[0]));
+        self.note_copies();
+        self.stage.lose(self.clusters[0], hangs);
+        if let Some(after) = crash {
+            self.stage.machine.run_for(after);
+            self.crash()?;
+        }
+        Ok(since)
+    }
+
+    /// If the standby may not take all topics over, the lost cluster has to return. Only trouble that the simulator has caused explains that.
+    fn await_ending(&mut self, since: Duration, had_trouble: bool) -> Result<Ending, String> {
         let standby = self.clusters[1];
         // After a crash the history can lack the entry that has closed the chain.
         let decided_by = sys::now() + PATIENCE / 4;
@@ -216,22 +209,56 @@ impl Day {
         let chain = self.wait("nothing is decided", |chain| {
             chain["active"] == standby || is_closed(chain) || stays_blocked(chain)
         })?;
-        if chain["active"] == standby {
-            self.clusters.reverse();
-            self.failovers += 1;
-            let waits = |chain: &Value| chain["one_log"]["synchronous"]["waiting_topics"][0].is_string();
-            if waits(&chain) && must {
-                return Err("a topic with a healthy standby waits".into());
-            } else if waits(&chain) {
-                self.history.told().has_waited = true;
-                self.stage.bring_back()?;
-                self.wait("a topic still waits", |chain| {
-                    chain["one_log"]["synchronous"]["protected"] == true && !waits(chain)
-                })?;
-            }
-            return Ok(());
+        let has_moved = chain["active"] == standby;
+        if has_moved {
+            self.note_failover(since);
         }
-        if must { Err("a healthy standby has not taken over".into()) } else { self.stage.bring_back() }
+        if has_moved && !has_waiting_topic(&chain) {
+            Ok(Ending::Failover)
+        } else if !had_trouble {
+            Err("a healthy standby has not taken over all topics".into())
+        } else if has_moved {
+            self.release_topics(since).map(|()| Ending::TopicWaits)
+        } else {
+            let refused = self.refused_topics()?;
+            self.stage.bring_back()?;
+            self.note_for(&refused, &self.incident(Event::Unavailable, since));
+            self.note(Event::Return, sys::now());
+            Ok(Ending::ChainWaits)
+        }
+    }
+
+    /// Brings the lost cluster back for the topics that wait for it.
+    fn release_topics(&mut self, since: Duration) -> Result<(), String> {
+        let mut refused = self.refused_topics()?;
+        // Its transactions commit offsets of the log.
+        if refused.iter().any(|topic| topic == LOG) {
+            refused.push(OUTPUT.to_owned());
+        }
+        let loss = Some(Loss { until: sys::now(), is_final: false });
+        self.end_outage(false)?;
+        self.wait("a topic still waits", |chain| is_protected(chain) && !has_waiting_topic(chain))?;
+        self.note_for(&refused, &Incident { loss, ..self.incident(Event::Unprotected, since) });
+        Ok(())
+    }
+
+    /// The topics that a client cannot read.
+    fn refused_topics(&mut self) -> Result<Vec<String>, String> {
+        let probe = self.client(Role::Consumer).refused_topics();
+        self.finish(probe).inspect(|refused| log::note(&format!("not served: {refused:?}")))
+    }
+
+    fn end_outage(&mut self, replaces: bool) -> Result<(), String> {
+        let Some(index) = self.outage.take() else { return Ok(()) };
+        let since = sys::now();
+        self.incidents[index].loss = Some(Loss { until: since, is_final: replaces });
+        if replaces { self.stage.replace_lost() } else { self.stage.bring_back() }?;
+        self.note(Event::Return, since);
+        Ok(())
+    }
+
+    fn await_protected(&mut self) -> Result<(), String> {
+        self.wait("the standby is not in sync", is_protected).map(drop)
     }
 
     fn wait(&mut self, problem: &str, is_met: impl Fn(&Value) -> bool) -> Result<Value, String> {
@@ -249,8 +276,8 @@ impl Day {
         }
     }
 
-    fn read_all(&mut self) -> Result<BTreeMap<Place, String>, String> {
-        let reading = self.client().read_all();
+    fn read_all(&mut self) -> Result<(), String> {
+        let reading = self.client(Role::Consumer).read_all();
         self.finish(reading)
     }
 
@@ -265,11 +292,73 @@ impl Day {
             .ok_or_else(|| "the logs cannot be read or written".into())
     }
 
-    fn client(&mut self) -> Client {
-        Client::new(self.stage.setup.bootstrap(), Rng::new(self.stage.rng.bits()), self.history.clone())
+    fn client(&mut self, role: Role) -> Client {
+        let author = Author { name: format!("{role:?}{}", self.clients), role };
+        self.clients += 1;
+        Client::new(
+            author,
+            self.stage.setup.bootstrap(),
+            Rng::new(self.stage.rng.bits()),
+            self.history.clone(),
+        )
     }
 
-    fn part_of(&mut self, time: Duration) -> Duration {
-        time / 1_000 * u32::try_from(self.stage.rng.below(1_000)).unwrap_or(0)
+    /// An event that ends now.
+    fn incident(&self, event: Event, since: Duration) -> Incident {
+        let mode = if self.stage.setup.is_lagging { Mode::Asynchronous } else { Mode::Synchronous };
+        log::note(&format!("{event:?} since {since:.3?}"));
+        Incident { event, mode, time: since..sys::now(), loss: None }
     }
+
+    fn note(&mut self, event: Event, since: Duration) {
+        self.incidents.push(self.incident(event, since));
+    }
+
+    fn note_for(&self, topics: &[String], incident: &Incident) {
+        let notes = &mut *self.history.notes();
+        let meant = notes.day.topics.iter_mut().zip(&notes.names).filter(|(_, name)| topics.contains(name));
+        meant.for_each(|(topic, _)| topic.incidents.push(incident.clone()));
+    }
+
+    fn note_failover(&mut self, since: Duration) {
+        let loss = Some(Loss { until: Duration::MAX, is_final: false });
+        self.clusters.reverse();
+        self.outage = Some(self.incidents.len());
+        self.incidents.push(Incident { loss, ..self.incident(Event::Failover, since) });
+        self.note_move(since);
+    }
+
+    fn note_move(&mut self, since: Duration) {
+        if self.stage.setup.is_fleet() && self.stage.setup.peers.is_none() {
+            self.note(Event::MoveWithoutPeers, since);
+        }
+    }
+
+    /// Looks into the logs of the standby, just before a loss.
+    fn note_copies(&self) {
+        let (notes, standby) = (&mut *self.history.notes(), self.stage.cluster(self.clusters[1]));
+        notes.has_loss = true;
+        for (topic, name) in notes.day.topics.iter_mut().zip(&notes.names) {
+            topic.copies.push(Copied { at: sys::now(), ids: committed_ids(standby, name) });
+            topic
+                .journals
+                .push(Copied { at: sys::now(), ids: journaled_ids(standby, name).into_iter().collect() });
+        }
+    }
+
+    /// Returns the faults.
+    fn judge(&self) -> Vec<String> {
+        let mut day = self.history.notes().day.clone();
+        day.topics.iter_mut().for_each(|topic| topic.incidents.extend_from_slice(&self.incidents));
+        day.findings(|kind| kind.class() != Class::Fault).iter().for_each(|line| log::note(line));
+        day.findings(|kind| kind.class() == Class::Fault)
+    }
+}
+
+fn is_protected(chain: &Value) -> bool {
+    chain["one_log"]["synchronous"]["protected"] == true
+}
+
+fn has_waiting_topic(chain: &Value) -> bool {
+    chain["one_log"]["synchronous"]["waiting_topics"][0].is_string()
 }

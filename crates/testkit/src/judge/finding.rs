@@ -75,6 +75,26 @@ pub enum Kind {
     StartMoved,
     /// A reader had all records of a partition, and stayed before its end.
     ShortOfEnd,
+    /// A snapshot has an acknowledged record, but not at the offset in its acknowledgement.
+    Displaced,
+    /// A snapshot lacks a record at the offset where an earlier reader got it.
+    Retracted,
+    /// A snapshot has no record at some offsets.
+    Jump,
+    /// A group's offset is below a commit that was acknowledged.
+    CommitLost,
+    /// A group has the offset of a transaction whose records are absent.
+    OffsetWithoutRecords,
+    /// A group lacks the offset of a transaction whose records are there.
+    RecordsWithoutOffset,
+    /// A transaction whose records were all acknowledged has failed at a failover that has to continue it.
+    Discontinued,
+    /// No cluster has an acknowledged record from its producer, or several have.
+    UnclearOrigin,
+    /// A cluster acknowledged a record after its successor had acknowledged one of the same partition.
+    TwoClusters,
+    /// A cluster acknowledged an offset that is not above an earlier one.
+    OffsetWentBack,
     /// A reader lacks a record that was not copied when its cluster was lost for good.
     Lost,
     /// A reader lacks a record that a move without a copy has left behind, or has made it skip.
@@ -134,6 +154,16 @@ impl Kind {
             Self::EndWentBack => (Class::Fault, "ends of logs that went back"),
             Self::StartMoved => (Class::Fault, "starts of logs that moved without a cause"),
             Self::ShortOfEnd => (Class::Fault, "ends of logs that a reader cannot reach"),
+            Self::Displaced => (Class::Fault, "acknowledged records gone from their offset"),
+            Self::Retracted => (Class::Fault, "consumed records gone from their offset"),
+            Self::Jump => (Class::Fault, "jumps of offsets without a cause"),
+            Self::CommitLost => (Class::Fault, "commits that have gone back"),
+            Self::OffsetWithoutRecords => (Class::Fault, "group offsets without their transaction"),
+            Self::RecordsWithoutOffset => (Class::Fault, "transactions without their group offset"),
+            Self::Discontinued => (Class::Fault, "open transactions that did not go on"),
+            Self::UnclearOrigin => (Class::Fault, "acknowledged records not on exactly one cluster"),
+            Self::TwoClusters => (Class::Fault, "times that two clusters acknowledge one partition"),
+            Self::OffsetWentBack => (Class::Fault, "acknowledged offsets that go back"),
             Self::Lost => (Class::NeedsCopy, "uncopied records lost with their cluster"),
             Self::Stranded => (Class::NeedsCopy, "records left unread at a move"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),

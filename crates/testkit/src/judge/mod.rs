@@ -3,6 +3,7 @@
 //! It is pure, and believes nothing that Pointsman says. So the same rules apply to real clients, to simulated ones, and to a cluster without a proxy.
 //! Only an event excuses a finding, and only as far as its row of the [`promises`] says. Times count from any origin that all clients share.
 
+mod commits;
 mod custody;
 mod ends;
 mod finding;
@@ -12,15 +13,20 @@ mod partition;
 pub mod promises;
 mod reader;
 mod refusal;
+mod snapshot;
+mod succession;
 #[cfg(test)]
 mod tests;
 mod windows;
 mod writer;
 
+pub use commits::{Commit, Committer, OffsetLookup};
 pub use custody::{Claim, Custody, Holding};
 pub use ends::Lookup;
 pub use finding::{Class, Finding, Kind};
 pub use partition::{Announcement, Cause, Move, Network};
+pub use snapshot::Extent;
+pub use succession::Origins;
 
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
@@ -66,6 +72,16 @@ pub struct Topic {
     pub custody: Custody,
     /// On three sites: what Pointsman has said of its copy, at least before a cluster was destroyed. In the order of time.
     pub announcements: Vec<Announcement>,
+    /// What the standby's journal held, at the times of [`Self::copies`]. Empty if nobody has looked.
+    pub journals: Vec<Copied>,
+    /// Whether its chain is known to have only two clusters.
+    pub has_two_clusters: bool,
+    /// Whether only a failover can leave an offset without a record: the chain has replication, and the topic no markers.
+    pub has_consecutive_offsets: bool,
+    /// Which cluster took each record, if the logs can tell.
+    pub origins: Option<Origins>,
+    /// The groups that look up what they have committed for it.
+    pub committers: Vec<Committer>,
 }
 
 /// An event of the day.
@@ -114,6 +130,12 @@ pub struct Writer {
     pub writes: Vec<Write>,
     /// It counts as dead without an acknowledgement at this time or later.
     pub alive_at: Duration,
+    /// Whether it may end without any acknowledgement.
+    pub is_optional: bool,
+    /// The times in which it sends without a pause, and gives up each record that fails.
+    pub steady: Vec<Range<Duration>>,
+    /// The errors that ended a transaction whose records were all acknowledged. They are not among its other errors.
+    pub refusals: Vec<Error>,
     /// The errors that its application got.
     pub errors: Vec<Error>,
 }
@@ -135,6 +157,8 @@ pub struct Write {
     pub offset: Option<u64>,
     /// When the library got it.
     pub sent: Duration,
+    /// When its application asked for the commit of its transaction, if that is known.
+    pub commit_sent: Option<Duration>,
     /// What its application knows.
     pub outcome: Outcome,
 }
@@ -162,6 +186,8 @@ pub struct Reader {
     pub started: Duration,
     /// Whether it needs only the records that were written after its first read. Not for tables.
     pub starts_at_end: bool,
+    /// How much of the topic it reads.
+    pub extent: Extent,
     /// The number of partitions when it started. Libraries take minutes to notice further ones.
     pub partitions: u32,
     /// When it was last reset to the beginning. It has to read everything after that.
@@ -249,8 +275,21 @@ impl Day {
                 ends::judge(&evidence, each, &mut verdict);
                 verdicts.push(verdict);
             }
+            verdicts.extend(topic.committers.iter().map(|each| commits::judge(&evidence, each)));
+            verdicts.extend(topic.origins.iter().map(|origins| succession::judge(&evidence, origins)));
         }
         verdicts
+    }
+
+    /// Some of the findings, one line for each client and kind.
+    pub fn findings(&self, is_meant: impl Fn(Kind) -> bool) -> Vec<String> {
+        let mut lines = Vec::new();
+        for verdict in self.judge() {
+            for (kind, found) in verdict.findings.iter().filter(|(kind, _)| is_meant(**kind)) {
+                lines.push(format!("{}: {}: {}; {}", verdict.client, kind.title(), found.count, found.first));
+            }
+        }
+        lines
     }
 }
 
@@ -298,6 +337,12 @@ impl Write {
             Outcome::Acknowledged(at) => Some(at),
             Outcome::Aborted | Outcome::Unknown => None,
         }
+    }
+}
+
+impl Read {
+    fn text(&self) -> String {
+        format!("{} at {:.1?} (partition {}, offset {})", self.id, self.at, self.partition, self.offset)
     }
 }
 

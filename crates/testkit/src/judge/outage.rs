@@ -171,7 +171,9 @@ impl<'a> Outage<'a> {
 
     /// Whether the lost cluster may have a record.
     fn may_hold(&self, write: &Write) -> bool {
-        write.acknowledged().unwrap_or(write.sent) <= self.last_answer
+        // Only its successor can acknowledge a commit that was sent after the loss.
+        let is_continued = write.acknowledged().is_some() && write.commit_sent > Some(self.time.start);
+        write.acknowledged().unwrap_or(write.sent) <= self.last_answer && !is_continued
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::outage::Place;
 use super::promises::Effect;
-use super::{Evidence, Kind, Read, Reader, Verdict, Write, Writer};
+use super::{Evidence, Extent, Kind, Read, Reader, Verdict, Write, Writer};
 
 /// What the readers of a topic have got so far. All have to agree.
 #[derive(Default)]
@@ -40,12 +40,12 @@ pub(super) fn judge<'a>(evidence: &'a Evidence<'a>, reader: &'a Reader, all: &mu
     let mut replay = Replay { evidence, reader, first, seen, offsets, newest, last, verdict };
     for read in &reader.reads {
         if evidence.topic.custody.is_deleted(reader, read) {
-            replay.verdict.add(Kind::DeletedRead, || describe(read));
+            replay.verdict.add(Kind::DeletedRead, || read.text());
         }
         let other = *all.ids.entry((read.partition, read.epoch, read.offset)).or_insert(&read.id);
         let is_truncated = |id: &str| evidence.truncations(id, Effect::OffsetsAgain).next().is_some();
         if other != read.id && !is_truncated(other) && !is_truncated(&read.id) {
-            replay.verdict.add(Kind::OffsetReused, || format!("{}, and {other}", describe(read)));
+            replay.verdict.add(Kind::OffsetReused, || format!("{}, and {other}", read.text()));
         }
         match evidence.written.get(&*read.id) {
             Some(&(writer, index)) => {
@@ -53,7 +53,7 @@ pub(super) fn judge<'a>(evidence: &'a Evidence<'a>, reader: &'a Reader, all: &mu
                 replay.check_repeat(read, place, all.offsets.entry(&read.id).or_default());
                 replay.deliver(read, place);
             }
-            None => replay.verdict.add(Kind::NeverWritten, || describe(read)),
+            None => replay.verdict.add(Kind::NeverWritten, || read.text()),
         }
     }
     replay.finish()
@@ -69,13 +69,13 @@ impl<'a> Replay<'a> {
         let latest = known.values().copied().max().unwrap_or(read.at);
         match self.offsets.insert((&read.id, read.offset), read) {
             Some(earlier) if !evidence.explains_reread(self.reader, earlier, read) => {
-                self.verdict.add(Kind::Reread, || format!("{}, and at {:.1?}", describe(read), earlier.at));
+                self.verdict.add(Kind::Reread, || format!("{}, and at {:.1?}", read.text(), earlier.at));
             }
             None if is_further && known.len() - 1 > evidence.allowed_duplicates(writer, write, latest) => {
                 self.verdict
-                    .add(Kind::Duplicate, || format!("{}, which has had {:?}", describe(read), known.keys()));
+                    .add(Kind::Duplicate, || format!("{}, which has had {:?}", read.text(), known.keys()));
             }
-            _ if self.has(write) => self.verdict.add(Kind::Repeated, || describe(read)),
+            _ if self.has(write) => self.verdict.add(Kind::Repeated, || read.text()),
             _ => {}
         }
     }
@@ -84,9 +84,9 @@ impl<'a> Replay<'a> {
         let (writer, index) = (&self.evidence.topic.writers[place.stream.0], place.index);
         let write = &writer.writes[index];
         if write.is_aborted() {
-            return self.verdict.add(Kind::AbortedRead, || describe(read));
+            return self.verdict.add(Kind::AbortedRead, || read.text());
         }
-        if !self.seen.contains_key(&*read.id) {
+        if !self.seen.contains_key(&*read.id) && self.reader.extent != Extent::Sample {
             self.check_wait(read, writer, write);
         }
         self.first.entry(place.stream).or_insert(index);
@@ -97,7 +97,7 @@ impl<'a> Replay<'a> {
             .and_modify(|n| *n = index.max(*n))
             .or_insert(index);
         if self.seen.insert(&read.id, read).is_none() && index < newest {
-            let example = || format!("{}, after {}", describe(read), writer.writes[newest].id);
+            let example = || format!("{}, after {}", read.text(), writer.writes[newest].id);
             self.verdict.add(self.disorder(read, writer, (place, newest)), example);
         }
     }
@@ -112,9 +112,9 @@ impl<'a> Replay<'a> {
             && !self.reader.starts_at_end
             && outages.iter().any(|outage| outage.withheld(self.reader, write, read.at, day.delay))
         {
-            self.verdict.add(Kind::Withheld, || describe(read));
+            self.verdict.add(Kind::Withheld, || read.text());
         } else if write.partition < self.reader.partitions && self.is_too_long(&wait) {
-            self.verdict.add(Kind::Silence, || format!("{}, due since {:.1?}", describe(read), wait.start));
+            self.verdict.add(Kind::Silence, || format!("{}, due since {:.1?}", read.text(), wait.start));
         }
     }
 
@@ -201,9 +201,14 @@ impl<'a> Replay<'a> {
                 && is_replayed()
         };
         let is_late = is_late || self.evidence.may_trail(self.reader, write, read.at);
+        // A snapshot shows the log itself, where a retry can only fall behind records that were in flight with it.
+        let flight = write.flight(read.at);
+        let may_be_overtaken =
+            self.reader.extent != Extent::Snapshot || writer.writes[newest].sent < flight.end;
         if is_late || is_truncated || is_second || is_resent() || self.may_be_stranded(write) {
             Kind::Late
-        } else if !writer.is_idempotent && self.evidence.allows(Effect::Retried, &write.flight(read.at)) {
+        } else if !writer.is_idempotent && may_be_overtaken && self.evidence.allows(Effect::Retried, &flight)
+        {
             Kind::RetryOutOfOrder
         } else {
             Kind::OutOfOrder
@@ -212,12 +217,17 @@ impl<'a> Replay<'a> {
 
     fn finish(mut self) -> Verdict {
         let topic = self.evidence.topic;
-        for (number, writer) in topic.writers.iter().enumerate() {
-            if topic.is_table {
-                self.check_table(writer, number);
-            } else {
-                self.check_log(writer);
+        match self.reader.extent {
+            Extent::Follows if topic.is_table => {
+                topic
+                    .writers
+                    .iter()
+                    .enumerate()
+                    .for_each(|(number, writer)| self.check_table(writer, number));
             }
+            Extent::Follows => topic.writers.iter().for_each(|writer| self.check_log(writer)),
+            Extent::Snapshot => super::snapshot::judge(self.evidence, self.reader, &mut self.verdict),
+            Extent::Sample => {}
         }
         for error in &self.reader.errors {
             self.verdict.add(self.evidence.kind_of(error, Effect::ConsumerError), || error.text());
@@ -309,8 +319,4 @@ impl<'a> Replay<'a> {
             self.verdict.add(kind, example);
         }
     }
-}
-
-fn describe(read: &Read) -> String {
-    format!("{} at {:.1?} (partition {}, offset {})", read.id, read.at, read.partition, read.offset)
 }

@@ -1,8 +1,11 @@
 //! Each kind of finding, and the limits of each excuse.
 
+mod commits;
 mod custody;
 mod ends;
 mod refusal;
+mod snapshot;
+mod succession;
 
 use super::Kind::*;
 use super::*;

@@ -56,19 +56,28 @@ impl Evidence<'_> {
         self.pauses(&(at..at), Duration::ZERO).any(|(incident, _)| incident.promise().allows(effect))
     }
 
-    /// How many further offsets a record may have at this time. A producer without idempotence can retry any number of times.
-    pub(super) fn allowed_duplicates(&self, writer: &Writer, write: &Write, at: Duration) -> usize {
+    /// How often a record may have been written again by this time. A producer without idempotence can retry any number of times.
+    pub(super) fn allowed_resends(&self, writer: &Writer, write: &Write, at: Duration) -> usize {
         let flight = write.flight(at);
         let met = || self.topic.incidents.iter().filter(|incident| incident.meets(&flight, self.day.delay));
         let resends = met().flat_map(|incident| incident.promise().effects()).filter(|effect| match effect {
             _ if write.transaction.is_some() => false,
             Effect::Resent | Effect::Renumbered => true,
+            Effect::ResentAmongThree => !self.topic.has_two_clusters,
             Effect::ResentWith(events) => met().any(|other| events.contains(&other.event)),
             _ => false,
         });
         let resends = resends.count();
         let is_retried = !writer.is_idempotent && (resends > 0 || self.allows(Effect::ResentPlain, &flight));
-        if is_retried || (self.topic.is_table && self.allows(Effect::ValuesAgain, &(write.sent..at))) {
+        if is_retried { usize::MAX } else { resends }
+    }
+
+    /// How many further offsets a record may have at this time.
+    pub(super) fn allowed_duplicates(&self, writer: &Writer, write: &Write, at: Duration) -> usize {
+        let resends = self.allowed_resends(writer, write, at);
+        if resends == usize::MAX
+            || (self.topic.is_table && self.allows(Effect::ValuesAgain, &(write.sent..at)))
+        {
             return usize::MAX;
         }
         let truncations = self.truncations(&write.id, Effect::TruncatedAgain).count();
@@ -159,7 +168,7 @@ impl Evidence<'_> {
     }
 
     /// The events whose pause reaches into a time, each with that pause.
-    fn pauses(
+    pub(super) fn pauses(
         &self,
         time: &Range<Duration>,
         session: Duration,
@@ -187,7 +196,7 @@ impl Evidence<'_> {
         calm + time.end.saturating_sub(from)
     }
 
-    fn during(&self, time: &Range<Duration>) -> impl Iterator<Item = &Incident> {
+    pub(super) fn during(&self, time: &Range<Duration>) -> impl Iterator<Item = &Incident> {
         self.topic.incidents.iter().filter(move |incident| incident.meets(time, self.day.settling))
     }
 }

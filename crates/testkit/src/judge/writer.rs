@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use super::promises::{COPIED_WITHIN, Effect, Event};
-use super::{Copied, Error, Evidence, Kind, Verdict, Write, Writer};
+use super::{Copied, Error, Evidence, Incident, Kind, Verdict, Write, Writer};
 
 pub(super) fn judge(evidence: &Evidence<'_>, writer: &Writer) -> Verdict {
     let acknowledged = || writer.writes.iter().filter_map(Write::acknowledged);
@@ -12,11 +12,24 @@ pub(super) fn judge(evidence: &Evidence<'_>, writer: &Writer) -> Verdict {
     for error in &writer.errors {
         verdict.add(kind_of(evidence, writer, error), || error.text());
     }
-    if acknowledged().all(|at| at < writer.alive_at) {
+    for refusal in &writer.refusals {
+        verdict.add(kind_of_refusal(evidence, refusal), || refusal.text());
+    }
+    for time in &writer.steady {
+        let mut times =
+            Vec::from_iter(acknowledged().filter(|at| time.contains(at)).chain([time.start, time.end]));
+        times.sort_unstable();
+        for gap in times.windows(2).map(|pair| pair[0]..pair[1]) {
+            if evidence.is_too_long(&gap, Duration::ZERO) {
+                verdict.add(Kind::Silence, || format!("no acknowledgement at {gap:.1?}"));
+            }
+        }
+    }
+    if !writer.is_optional && acknowledged().all(|at| at < writer.alive_at) {
         verdict.add(Kind::Dead, || format!("no acknowledgement after {:.1?}", writer.alive_at));
     }
     for write in &writer.writes {
-        let flight = write.flight(write.sent);
+        let flight = write.commit_sent.unwrap_or(write.sent)..write.flight(write.sent).end;
         if evidence.is_too_long(&evidence.unrefused(&flight), Duration::ZERO) {
             verdict.add(Kind::Silence, || format!("{} was in flight at {flight:.1?}", write.id));
         }
@@ -39,6 +52,19 @@ fn kind_of(evidence: &Evidence<'_>, writer: &Writer, error: &Error) -> Kind {
     }
     let has_transactions = writer.writes.iter().any(|write| write.transaction.is_some());
     evidence.kind_of(error, if has_transactions { Effect::Abort } else { Effect::ProducerError })
+}
+
+fn kind_of_refusal(evidence: &Evidence<'_>, refusal: &Error) -> Kind {
+    let time = refusal.at..refusal.at;
+    let aborts_it = |incident: &Incident| {
+        incident.event != Event::LoneInstance && incident.promise().allows(Effect::Abort)
+    };
+    let is_explained = evidence.pauses(&time, Duration::ZERO).any(|(incident, _)| aborts_it(incident));
+    if evidence.allows_error(Effect::Continued, refusal.at) && !is_explained {
+        Kind::Discontinued
+    } else {
+        evidence.kind_of(refusal, Effect::Abort)
+    }
 }
 
 /// The records that the standby lacks, although the copier has had the time.
@@ -78,7 +104,9 @@ fn overdue<'a>(evidence: &Evidence<'_>, writer: &'a Writer, copied: &Copied) -> 
     let before =
         topic.copies.iter().rfind(|before| before.at < copied.at && Some(before.at) > destroyed.max(damaged));
     let was_copied = |write: &Write| before.is_some_and(|before| before.ids.contains(&write.id));
+    let journal = topic.journals.iter().find(|journal| journal.at == copied.at);
     kept.filter(|write| !copied.ids.contains(&write.id) && topic.custody.is_owed(write, copied.at))
+        .filter(|write| journal.is_none_or(|journal| !journal.ids.contains(&write.id)))
         .filter(|write| {
             write.acknowledged().is_some_and(|at| was_copied(write) || had_time(at)) && !was_destroyed(write)
         })

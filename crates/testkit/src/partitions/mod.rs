@@ -1,9 +1,8 @@
-//! Network partitions of a fleet, for the simulator and the drill `peers`.
+//! Network partitions of a fleet, for the simulator. The drill `peers` uses only a witness.
 //!
-//! An [`Episode`] says what fails. [`Witnesses`] write one partition through every instance meanwhile, and judge by the records.
+//! An [`Episode`] says what fails. [`Witnesses`] write one partition through every instance meanwhile, and take notes for the judge.
 
 mod episode;
-mod judge;
 mod witnesses;
 
 pub use episode::{Action, Episode, INSTANCES, Link, MEMBERS, NEWCOMER, Node, Scene};

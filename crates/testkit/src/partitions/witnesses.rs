@@ -1,7 +1,6 @@
 //! Producers that each stay with one address, and never resend a record. A client library would leave an isolated instance, and hide what it does.
 
-use super::judge::{self, Ack};
-use crate::judge::{Class, Day, Kind, Outcome, Read, Reader, Topic, Write, Writer};
+use crate::judge::{Error, Extent, Origins, Outcome, Read, Reader, Topic, Write, Writer};
 use pointsman_sandbox::client::{
     Admin, ClientConfig, ClientError, Consumer, ConsumerConfig, Event,
     batch::{Record, Stamp, StoredRecord, encode},
@@ -9,7 +8,7 @@ use pointsman_sandbox::client::{
 };
 use pointsman_wire::Struct;
 use std::{
-    collections::HashSet,
+    collections::{BTreeMap, HashSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -27,9 +26,8 @@ const LIMIT: Duration = Duration::from_secs(100);
 pub struct Witnesses {
     topic: &'static str,
     pace: Duration,
-    /// With `synchronous` Pointsman itself resends a record whose cluster fails.
-    is_replayed: bool,
-    origin: Instant,
+    /// A moment, and what their clock showed then.
+    origin: (Instant, Duration),
     notes: Mutex<Notes>,
     /// Ends their pauses.
     hurry: Notify,
@@ -37,20 +35,18 @@ pub struct Witnesses {
 
 #[derive(Debug, Default)]
 struct Notes {
-    sent: Vec<String>,
-    /// Each with the number of its witness, in the order of arrival.
-    acks: Vec<(u8, Ack)>,
+    /// By the number of the witness.
+    writes: BTreeMap<u8, Vec<Write>>,
     has_ended: bool,
 }
 
 impl Witnesses {
-    /// `pace`: the pause between two records of one witness. `is_replayed`: the chain is synchronous. Times count from now.
-    pub fn new(topic: &'static str, pace: Duration, is_replayed: bool) -> Arc<Self> {
+    /// `pace`: the pause between two records of one witness. `now`: what their clock shows.
+    pub fn new(topic: &'static str, pace: Duration, now: Duration) -> Arc<Self> {
         Arc::new(Self {
             topic,
             pace,
-            is_replayed,
-            origin: Instant::now(),
+            origin: (Instant::now(), now),
             notes: Mutex::default(),
             hurry: Notify::new(),
         })
@@ -58,7 +54,7 @@ impl Witnesses {
 
     /// Their clock.
     pub fn now(&self) -> Duration {
-        self.origin.elapsed()
+        self.origin.0.elapsed() + self.origin.1
     }
 
     /// Lets all write at once.
@@ -66,21 +62,22 @@ impl Witnesses {
         self.hurry.notify_waiters();
     }
 
-    /// One witness, until the verdict.
+    /// One witness, until they [finish](Self::finish).
     pub async fn write(self: Arc<Self>, number: u8, address: String) {
         let (config, mut connection, mut last) = (client(vec![address.clone()]), None, self.now());
+        self.notes().writes.entry(number).or_default();
         while !self.notes().has_ended {
             if !connection.as_ref().is_some_and(Connection::is_open) {
                 connection = Connection::open(&address, &config).await.ok();
             }
             if let Some(connection) = &connection
-                && let Ok(Some(ack)) = self.produce(number, connection).await
+                && let Ok(true) = self.produce(number, connection).await
             {
                 // The first answer after a gap may be that of a new cluster. No other instance may use the old one now.
-                if ack.arrived > std::mem::replace(&mut last, ack.arrived) + self.pace * 2 {
+                if self.now() > last + self.pace * 2 {
                     self.hurry();
                 }
-                self.notes().acks.push((number, ack));
+                last = self.now();
             }
             let _ = timeout(self.pace, self.hurry.notified()).await;
         }
@@ -88,7 +85,7 @@ impl Witnesses {
 
     /// Checks that a record was acknowledged that this witness has sent since then.
     pub fn check_served(&self, number: u8, since: Duration) -> Result<(), String> {
-        let is_served = self.notes().acks.iter().rev().any(|(of, ack)| *of == number && ack.sent >= since);
+        let is_served = self.flights(number).iter().any(|(sent, _)| *sent >= since);
         is_served.then_some(()).ok_or_else(|| {
             format!("witness {number} of {} has no acknowledgement since {since:.1?}", self.topic)
         })
@@ -97,51 +94,63 @@ impl Witnesses {
     /// The longest time without an acknowledgement for a witness since then.
     pub fn silence(&self, number: u8, since: Duration) -> Duration {
         let mut times = vec![since];
-        times.extend(
-            self.notes()
-                .acks
-                .iter()
-                .filter(|(of, ack)| *of == number && ack.arrived > since)
-                .map(|(_, ack)| ack.arrived),
-        );
+        times.extend(self.flights(number).into_iter().map(|(_, at)| at).filter(|at| *at > since));
         times.push(self.now());
         times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or_default()
     }
 
-    /// Ends the witnesses, and compares their acknowledgements with the logs of the clusters, each given by name and brokers. Returns the numbers of
-    /// acknowledgements and of changes of the cluster.
+    /// Ends the witnesses, and returns their topic for the judge. It lacks only its incidents. The writers are in the order of their numbers.
     ///
-    /// `prefix`: what `as` adds to the topic. `has_exact_times`: answers arrive in the order in which instances send them.
-    pub async fn judge(
+    /// `clusters`: the name and the brokers of each. `prefix`: what `as` adds to the topic. `has_exact_times`: see [`Origins`].
+    /// With `bootstrap` an application reads the topic there.
+    pub async fn finish(
         &self,
         clusters: Vec<(String, Vec<String>)>,
         prefix: &str,
         has_exact_times: bool,
-    ) -> Result<(usize, usize), String> {
-        let mut acks = self.end();
+        bootstrap: Option<Vec<String>>,
+    ) -> Result<Topic, String> {
+        self.notes().has_ended = true;
+        // A record that is acknowledged from here on may be missing from the logs that are read.
+        let mut writers = self.writers();
+        let mut origins = Origins { name: self.topic.to_owned(), has_exact_times, ..Origins::default() };
         for (name, brokers) in clusters {
             let log = Admin::new(client(brokers)).read_partition(&format!("{prefix}{}", self.topic), 0).await;
             let log = log.map_err(|error| format!("the log of {name}: {error}"))?;
             // Copies have a producer id.
             let originals: HashSet<String> =
-                log.iter().filter(|of| of.producer.id == Stamp::NONE.id).map(id).collect();
-            acks.iter_mut()
-                .filter(|ack| originals.contains(&ack.id))
-                .for_each(|ack| ack.clusters.push(name.clone()));
+                log.iter().filter(|stored| stored.producer.id == Stamp::NONE.id).map(id).collect();
+            for original in originals {
+                origins.clusters.entry(original).or_default().push(name.clone());
+            }
         }
-        // No log says which cluster has acknowledged such a record. The last reader still needs it.
-        acks.retain(|ack| !self.is_replayed || ack.clusters.len() < 2);
-        // A held acknowledgement leaves after a switch if the new cluster has its record.
-        judge::judge(&mut acks, has_exact_times && !self.is_replayed).map(|changes| (acks.len(), changes))
+        let mut readers = Vec::new();
+        if let Some(bootstrap) = bootstrap {
+            readers.push(self.read_back(bootstrap, &writers).await);
+        }
+        // A witness that was still connecting may have sent one more record.
+        for (writer, later) in writers.iter_mut().zip(self.writers()) {
+            let further = later.writes.into_iter().skip(writer.writes.len());
+            writer.writes.extend(further.map(|write| Write {
+                outcome: Outcome::Unknown,
+                offset: None,
+                ..write
+            }));
+        }
+        Ok(Topic { writers, readers, origins: Some(origins), ..Topic::default() })
     }
 
-    /// Ends the witnesses, reads the topic as an application, and asks the judge of a day.
-    pub async fn read_back(&self, bootstrap: Vec<String>) -> Result<(), String> {
-        let (acks, mut reader) = (self.end(), Reader { partitions: 1, ..Reader::default() });
-        let mut missing: HashSet<&String> = acks.iter().map(|ack| &ack.id).collect();
+    /// Reads until it has all acknowledged records.
+    async fn read_back(&self, bootstrap: Vec<String>, writers: &[Writer]) -> Reader {
+        let (name, started) = (format!("{}.reader", self.topic), self.now());
+        let mut reader =
+            Reader { name, started, extent: Extent::Snapshot, partitions: 1, ..Reader::default() };
+        let acknowledged =
+            writers.iter().flat_map(|writer| &writer.writes).filter(|write| write.offset.is_some());
+        let mut missing: HashSet<&String> = acknowledged.map(|write| &write.id).collect();
         let mut consumer = Consumer::assign(ConsumerConfig::new(client(bootstrap), "", self.topic), &[0]);
         let reading = async {
-            while !missing.is_empty() {
+            while !missing.is_empty() && reader.errors.is_empty() {
                 match consumer.next().await {
                     Event::Records { records, .. } => reader.reads.extend(records.iter().map(|stored| {
                         missing.remove(&id(stored));
@@ -153,62 +162,68 @@ impl Witnesses {
                             offset: stored.offset.cast_unsigned(),
                         }
                     })),
-                    Event::Error(error) => return Err(format!("the reader of {}: {error}", self.topic)),
+                    Event::Error(error) => {
+                        reader.errors.push(Error {
+                            at: self.now(),
+                            is_fatal: true,
+                            message: error.to_string(),
+                        });
+                    }
                     Event::Assigned(_) | Event::Note(_) => {}
                 }
             }
-            Ok(())
         };
-        timeout(LIMIT, reading).await.unwrap_or(Ok(()))?;
-        let mut findings = self.day(&acks, reader).judge().into_iter().flat_map(|verdict| verdict.findings);
-        // Witnesses write through failovers whose times they do not know, and those give records new offsets.
-        let fault = findings.find(|(kind, _)| kind.class() == Class::Fault && *kind != Kind::Duplicate);
-        fault.map_or(Ok(()), |(kind, found)| {
-            Err(format!("{}: {}: {}; {}", self.topic, kind.title(), found.count, found.first))
-        })
+        // The judge names what is still missing then.
+        let _ = timeout(LIMIT, reading).await;
+        reader
     }
 
-    fn day(&self, acks: &[Ack], reader: Reader) -> Day {
-        let write = |id: &String| {
-            let outcome = acks.iter().find(|ack| ack.id == *id).map(|ack| Outcome::Acknowledged(ack.arrived));
-            Write {
-                id: id.clone(),
-                key: id.clone(),
-                outcome: outcome.unwrap_or_default(),
-                ..Write::default()
-            }
-        };
-        let writer = Writer { writes: self.notes().sent.iter().map(write).collect(), ..Writer::default() };
-        // The acknowledgements count as a reader, so no other record may be read at their offsets.
-        let read = |ack: &Ack| Read {
-            at: ack.arrived,
-            id: ack.id.clone(),
-            partition: 0,
-            epoch: 0,
-            offset: ack.offset.cast_unsigned(),
-        };
-        let readers = vec![Reader { reads: acks.iter().map(read).collect(), ..Reader::default() }, reader];
-        Day { topics: vec![Topic { writers: vec![writer], readers, ..Topic::default() }], ..Day::default() }
-    }
-
-    fn end(&self) -> Vec<Ack> {
-        let mut notes = self.notes();
-        notes.has_ended = true;
-        notes.acks.iter().map(|(_, ack)| ack.clone()).collect()
-    }
-
-    async fn produce(&self, number: u8, connection: &Connection) -> Result<Option<Ack>, ClientError> {
-        let (id, sent) = (format!("{number}#{}", self.notes().sent.len()), self.now());
-        self.notes().sent.push(id.clone());
-        let batch = encode(&[Record::now(None, Some(id.clone().into()))], Stamp::NONE);
+    /// Returns whether the record was acknowledged.
+    async fn produce(&self, number: u8, connection: &Connection) -> Result<bool, ClientError> {
+        let batch = encode(&[Record::now(None, Some(self.note_sent(number).into()))], Stamp::NONE);
         let partition = Struct::new().with("Index", 0).with("Records", batch);
         let topic = Struct::new().with("Name", self.topic).with("PartitionData", vec![partition]);
         let request = Struct::new().with("Acks", -1).with("TimeoutMs", 30_000).with("TopicData", vec![topic]);
         let answer = connection.call(PRODUCE.0, PRODUCE.1, &request).await?;
         let mut partitions =
             answer.structs("Responses").flat_map(|topic| topic.structs("PartitionResponses"));
-        let offset = partitions.find(|of| of.i16("ErrorCode") == 0).map(|of| of.int("BaseOffset"));
-        Ok(offset.map(|offset| Ack { id, offset, sent, arrived: self.now(), clusters: Vec::new() }))
+        let Some(written) = partitions.find(|partition| partition.i16("ErrorCode") == 0) else {
+            return Ok(false);
+        };
+        if let Some(write) = self.notes().writes.entry(number).or_default().last_mut() {
+            write.offset = Some(written.int("BaseOffset").cast_unsigned());
+            write.outcome = Outcome::Acknowledged(self.now());
+        }
+        Ok(true)
+    }
+
+    /// Returns the id of a new record. It is also its key, because a record that was given up can arrive at any time.
+    fn note_sent(&self, number: u8) -> String {
+        let mut notes = self.notes();
+        let writes = notes.writes.entry(number).or_default();
+        let id = format!("{}.{number}#{}", self.topic, writes.len());
+        writes.push(Write { id: id.clone(), key: id.clone(), sent: self.now(), ..Write::default() });
+        id
+    }
+
+    /// When each acknowledged record of a witness was sent and acknowledged.
+    fn flights(&self, number: u8) -> Vec<(Duration, Duration)> {
+        let flight = |write: &Write| match write.outcome {
+            Outcome::Acknowledged(at) => Some((write.sent, at)),
+            Outcome::Aborted | Outcome::Unknown => None,
+        };
+        self.notes().writes.get(&number).into_iter().flatten().filter_map(flight).collect()
+    }
+
+    /// The instance of a witness may never run.
+    fn writers(&self) -> Vec<Writer> {
+        let writer = |(number, writes): (&u8, &Vec<Write>)| Writer {
+            name: format!("{}.{number}", self.topic),
+            is_optional: true,
+            writes: writes.clone(),
+            ..Writer::default()
+        };
+        self.notes().writes.iter().map(writer).collect()
     }
 
     fn notes(&self) -> MutexGuard<'_, Notes> {

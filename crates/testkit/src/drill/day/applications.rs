@@ -334,6 +334,7 @@ impl<'a> Applications<'a> {
                     alive_at: client.closed.unwrap_or_default(),
                     errors,
                     site: client.site,
+                    ..judge::Writer::default()
                 });
             }
         }

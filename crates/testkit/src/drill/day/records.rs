@@ -49,6 +49,7 @@ pub(in crate::drill) fn writes(
             transaction: (content == Content::Transactions).then_some(seq / TRANSACTION_RECORDS),
             offset: None,
             sent,
+            commit_sent: None,
             outcome,
         }
     };

@@ -8,12 +8,16 @@ use crate::{
     },
     etcd::Etcd,
     fleet::{self, Instance, host},
+    judge::{
+        Class, Day, Incident, Loss,
+        promises::{Event, Mode},
+    },
     partitions::{INSTANCES, MEMBERS, Node, Witnesses, check_settled},
     process::{Process, wait_for},
     proxies, tools,
 };
 use pointsman_sandbox::{Cluster, ClusterSpec};
-use std::{fs, net::Ipv4Addr, path::Path, sync::Arc, time::Duration};
+use std::{fs, net::Ipv4Addr, ops::Range, path::Path, sync::Arc, time::Duration};
 use tokio::runtime::Runtime;
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -44,6 +48,8 @@ pub(super) struct Stage<'a> {
     pub(super) clusters: Vec<Cluster>,
     /// By chain.
     pub(super) witnesses: Vec<Arc<Witnesses>>,
+    /// The outages of the first chain, by the clock of its witnesses.
+    pub(super) outages: Vec<Range<Duration>>,
     _haproxy: Process,
     pub(super) runtime: Runtime,
 }
@@ -92,8 +98,9 @@ impl<'a> Stage<'a> {
             etcd: Etcd::members(etcd, &Vec::from_iter((0..MEMBERS).map(member_host)))?,
             witnesses: TOPICS[..spec.setup.chains().len()]
                 .iter()
-                .map(|topic| Witnesses::new(topic, PACE, false))
+                .map(|topic| Witnesses::new(topic, PACE, Duration::ZERO))
                 .collect(),
+            outages: Vec::new(),
             clusters,
             _haproxy: fleet::haproxy(dir, &[KAFKA], INSTANCES, ADMIN)?,
             runtime,
@@ -168,18 +175,28 @@ impl<'a> Stage<'a> {
     /// The records are judged also after a failed play, because they may show its cause.
     fn judge(&mut self, played: Result<(), String>) -> Result<(), String> {
         let mut faults = Vec::from_iter(played.err());
+        let bootstrap = faults.is_empty().then(|| vec![format!("127.0.0.1:{KAFKA}")]);
+        let mut day = Day { delay: Duration::from_secs(1), ..Day::default() };
         for ((witnesses, names), clusters) in
             self.witnesses.iter().zip(self.spec.setup.chains()).zip(self.clusters.chunks(2))
         {
             let clusters =
                 names.iter().zip(clusters).map(|(name, of)| ((*name).to_owned(), vec![of.bootstrap()]));
-            faults.extend(self.runtime.block_on(witnesses.judge(clusters.collect(), "", false)).err());
-            if faults.is_empty() {
-                faults.extend(
-                    self.runtime.block_on(witnesses.read_back(vec![format!("127.0.0.1:{KAFKA}")])).err(),
-                );
+            match self.runtime.block_on(witnesses.finish(clusters.collect(), "", false, bootstrap.clone())) {
+                Ok(topic) => day.topics.push(topic),
+                Err(why) => faults.push(why),
             }
         }
+        if let Some(first) = day.topics.first_mut() {
+            let mode = if self.spec.setup.is_replicated { Mode::Asynchronous } else { Mode::OneLog };
+            first.incidents.extend(self.outages.iter().map(|time| Incident {
+                event: Event::Failover,
+                mode,
+                time: time.clone(),
+                loss: Some(Loss { until: time.end, is_final: false }),
+            }));
+        }
+        faults.extend(day.findings(|kind| kind.class() == Class::Fault));
         faults.extend(self.instances.iter_mut().filter_map(fleet::kill_and_check));
         if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
     }

@@ -92,5 +92,6 @@ fn fail_over(stage: &mut Stage<'_>, hangs: bool) -> Result<Duration, String> {
     }
     cluster.kill(0);
     stage.runtime.block_on(cluster.restart(0)).map_err(|e| e.to_string())?;
+    stage.outages.push(since..stage.witnesses[0].now());
     stage.wait_settled().map(|()| silence)
 }

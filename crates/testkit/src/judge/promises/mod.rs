@@ -67,6 +67,8 @@ pub enum Event {
     Instance,
     /// The same without peers, so what it knew of transactions is gone.
     LoneInstance,
+    /// A fleet without peers, which has no journal, has a switch or a failover.
+    MoveWithoutPeers,
     /// A fleet loses etcd.
     Etcd,
     /// Connections break, or a minority of brokers fails.
@@ -112,6 +114,8 @@ pub enum Effect {
     UncopiedLost,
     /// So is the uncopied part of a committed transaction.
     HalfTransaction,
+    /// A transaction stays without its group offsets, if an instance without peers has stopped between its beginning and the loss.
+    OffsetsForgotten,
     /// Running readers of a table pass over the values on the lost cluster.
     ValuesPassed,
     /// Readers get the records of a former cluster only when it serves again.
@@ -140,6 +144,8 @@ pub enum Effect {
     ResentPlain,
     /// The same, only if one of these events has met the record too.
     ResentWith(&'static [Event]),
+    /// The same, only on a chain of more than two clusters.
+    ResentAmongThree,
     /// An uncopied record gets a second offset.
     UncopiedAgain,
     /// A record of the lost cluster gets a second offset.
@@ -164,6 +170,8 @@ pub enum Effect {
     UnreadLate,
     /// A transaction has to be aborted.
     Abort,
+    /// It narrows that: a transaction whose records are all acknowledged goes on, even if an instance stops too.
+    Continued,
     /// A producer with a commit in flight is fenced.
     Fenced,
     /// A consumer reports an error, and goes on.

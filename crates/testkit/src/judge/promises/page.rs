@@ -108,6 +108,9 @@ impl Event {
             Self::Replication => "replication begins after switches",
             Self::Instance => "an instance stops",
             Self::LoneInstance => "an instance without peers stops",
+            Self::MoveWithoutPeers => {
+                "a fleet [without peers](../reference/fleet.md#without-peers) switches or fails over: besides that row"
+            }
             Self::Etcd => "etcd fails",
             Self::Connections => "connections break",
             Self::Cut => "links fail or heal",
@@ -137,6 +140,7 @@ impl Effect {
         match self {
             Self::UncopiedLost => "uncopied records, unless the cluster returns",
             Self::HalfTransaction => "that can be a part of a committed transaction",
+            Self::OffsetsForgotten => "its group offsets, if an instance without peers has just stopped",
             Self::ValuesPassed => "running readers of a compacted topic never get them",
             Self::Stranded => "unread records are [stranded](../reference/glossary.md#stranded-records)",
             Self::Resent => "writes in flight",
@@ -147,6 +151,7 @@ impl Effect {
                 );
                 return format!("writes in flight, if also {}", names.join(" or "));
             }
+            Self::ResentAmongThree => "writes in flight, on a chain of three clusters",
             Self::UncopiedAgain => "uncopied records that were read",
             Self::MovedAgain => "records of the lost cluster, at new offsets",
             Self::ValuesAgain => "current values of compacted topics",
@@ -163,6 +168,7 @@ impl Effect {
             Self::UncopiedLate => "uncopied records come late",
             Self::UnreadLate => "unread records come late",
             Self::Abort => "abort",
+            Self::Continued => "open [transactions](transactions.md) go on",
             Self::Fenced => "fenced",
             Self::ConsumerError => "consumer",
             Self::ProducerError => "producer",

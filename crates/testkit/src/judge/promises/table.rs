@@ -79,7 +79,7 @@ pub(super) const ROWS: &[Promise] = &[
     Promise {
         modes: &[Synchronous],
         repeated: &[ResentPlain, ResentWith(&[Event::Instance, Event::LoneInstance]), Uncommitted],
-        errors: &[ConsumerError, ProducerError, Other("open [transactions](transactions.md) go on")],
+        errors: &[ConsumerError, ProducerError, Continued],
         ..FAILOVER
     },
     Promise {
@@ -87,6 +87,7 @@ pub(super) const ROWS: &[Promise] = &[
         lost: &[
             UncopiedLost,
             Other("a transaction is whole or absent, with [these exceptions](transactions.md#asynchronous)"),
+            OffsetsForgotten,
         ],
         repeated: &[
             ResentPlain,
@@ -173,6 +174,7 @@ pub(super) const ROWS: &[Promise] = &[
     Promise { event: Event::Rebalance, repeated: &[Uncommitted], paused: &[Lasts, Session], ..NOTHING },
     Promise { event: Event::Instance, ..RECONNECT },
     Promise { event: Event::LoneInstance, errors: &[Abort, ConsumerError, ProducerError], ..RECONNECT },
+    Promise { event: Event::MoveWithoutPeers, errors: &[Abort], ..NOTHING },
     Promise { event: Event::Etcd, ..RECONNECT },
     Promise { event: Event::Connections, ..RECONNECT },
     Promise { modes: &[Synchronous], ..CUT },
@@ -191,7 +193,13 @@ pub(super) const ROWS: &[Promise] = &[
     Promise {
         event: Event::Unprotected,
         reordered: &[Retried, Other("in other topics, parts of its transactions come late")],
-        repeated: &[Resent, UncopiedAgain, UncopiedCommits],
+        repeated: &[
+            ResentPlain,
+            ResentWith(&[Event::Instance, Event::LoneInstance]),
+            ResentAmongThree,
+            UncopiedAgain,
+            UncopiedCommits,
+        ],
         errors: FAILOVER.errors,
         ..RECONNECT
     },
