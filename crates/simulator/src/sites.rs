@@ -137,6 +137,7 @@ fn known_faults(setup: &Setup, scene: &Scene, mut may_have_moved: bool) -> Vec<&
             (differ_on(Site::B), "one-instance-loses-the-standby"),
             (differ_on(Site::A), "two-instances-lose-the-active-cluster"),
             (members.iter().any(lacks_both) && !members.iter().all(lacks_both), "leader-loses-both-clusters"),
+            (fails_over && differ_on(Site::B), "leader-fails-over-without-the-standby"),
             (fails_over && members.len() < Site::ALL.len(), "site-of-the-active-cluster-is-deaf"),
             (setup.has_transactions && may_have_moved && lacks_peer, "peers-are-cut-after-a-failover"),
         ];

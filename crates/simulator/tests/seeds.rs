@@ -55,6 +55,17 @@ fn the_first_seeds_of_each_kind_have_no_violation() {
 }
 
 #[test]
+fn three_sites_serve_while_only_etcd_is_cut_off() {
+    simulate("--case all-instances-lose-etcd --seed 0");
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn the_first_seeds_on_three_sites_have_no_violation() {
+    simulate("--seeds 8000000..8000016");
+}
+
+#[test]
 #[ignore = "needs minutes"]
 fn the_first_seeds_without_a_copy_have_no_violation() {
     simulate("--seeds 700000..700200");

@@ -45,6 +45,11 @@ pub(super) const ALL: &[Case] = &[
         |usual| quiet(usual, Sites { balancers_end_sessions: false, ..Sites::PLAIN }),
         &[scene(written::ONE_LOSES_ACTIVE)],
     ),
+    case(
+        "leader-fails-over-without-the-standby",
+        |usual| quiet(usual, Sites::PLAIN),
+        &[scene(written::ONE_LOSES_BOTH)],
+    ),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
 ];
 

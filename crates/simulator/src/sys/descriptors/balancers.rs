@@ -36,6 +36,9 @@ impl Descriptors {
     }
 
     fn reset(&mut self, socket: RawFd) -> Result<()> {
+        if let Some(server) = self.stream(socket)?.receiver {
+            self.stream(server)?.is_peer_closed = true;
+        }
         self.shutdown(socket, libc::SHUT_RDWR)?;
         let stream = self.stream(socket)?;
         stream.in_transit.clear();

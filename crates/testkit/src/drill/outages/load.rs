@@ -171,8 +171,7 @@ impl Load {
 
 /// The events of a client without the errors of its start, when its topic is still new.
 fn steady(client: &Driver, since: u64) -> Vec<Event> {
-    let counts = |event: &&Event| !matches!(event, Event::Err { t, .. } if *t < since);
-    client.look(|events| events.iter().filter(counts).cloned().collect())
+    client.look(|events| crate::drill::trial::steady(events, since))
 }
 
 fn longest_pause(steps: &[(u64, u32)], since: u64) -> Duration {

@@ -250,3 +250,9 @@ pub(super) fn errors(events: &[Event]) -> Vec<String> {
     };
     events.iter().filter_map(error).collect()
 }
+
+/// A driver's lines without its errors from before a time, such as those of its start.
+pub(super) fn steady(events: &[Event], since: u64) -> Vec<Event> {
+    let counts = |event: &&Event| !matches!(event, Event::Err { t, .. } if *t < since);
+    events.iter().filter(counts).cloned().collect()
+}

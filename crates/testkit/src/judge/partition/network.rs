@@ -61,6 +61,8 @@ pub(super) struct Stretch<'a> {
     pub(super) settled_at: Duration,
     links: &'a Links,
     active: Site,
+    /// No majority can serve the active cluster.
+    is_cut_off: bool,
     /// The instances that have to serve.
     serving: Vec<Site>,
     /// One of them reaches both clusters, and they serve the active one.
@@ -123,11 +125,12 @@ impl Network {
         };
 
         let is_eligible = self.mode != Mode::Synchronous || in_sync_from == Some(time.start);
-        let serving = match on_active.is_empty() && is_eligible {
+        let is_cut_off = on_active.is_empty();
+        let serving = match is_cut_off && is_eligible {
             true => links.majority(active.opposite()),
             false => on_active,
         };
-        Stretch { time, settled_at, links, active, serving, is_copying, in_sync_from }
+        Stretch { time, settled_at, links, active, is_cut_off, serving, is_copying, in_sync_from }
     }
 
     /// The part of a stretch in which the clients of a site can be served, if there is one. Clients without a site reach all instances.
@@ -181,10 +184,12 @@ impl Network {
     }
 }
 
-/// Whether no majority had the cluster that a move leaves, shortly before.
+/// Whether no majority could serve the cluster that a move leaves, shortly before and since it became active.
 pub(super) fn has_reason(moved: &Move, stretches: &[Stretch]) -> bool {
+    let before = &stretches[..stretches.partition_point(|stretch| stretch.time.start < moved.time.end)];
+    let left = before.last().map(|last| last.active);
     let is_recent = |stretch: &&Stretch| {
-        stretch.time.start < moved.time.end && moved.time.start <= stretch.time.end + SERVED_WITHIN
+        Some(stretch.active) == left && moved.time.start <= stretch.time.end + SERVED_WITHIN
     };
-    stretches.iter().filter(is_recent).any(|stretch| stretch.links.majority(stretch.active).is_empty())
+    before.iter().rev().take_while(is_recent).any(|stretch| stretch.is_cut_off)
 }

@@ -137,12 +137,23 @@ fn a_standby_in_sync_stays_so_while_an_instance_reaches_both_clusters() {
 
 #[test]
 fn a_failover_needs_a_reason_in_the_links() {
-    for (cut, needless) in [(isolated(A), 0), (isolated(C), 1)] {
+    for (cut, needless) in
+        [(isolated(A), 0), (isolated(C), 1), (Cut::between(Nodes::INSTANCES, Nodes::ETCD), 1)]
+    {
         let mut day = day(Mode::Asynchronous, cut);
         network(&mut day).moves.push(Move { time: seconds(19)..seconds(20), cause: Cause::Failover });
 
         assert_eq!(with(&day, Kind::NeedlessFailover).len(), needless, "{cut:?}");
     }
+}
+
+#[test]
+fn the_reason_for_a_failover_is_none_for_the_way_back() {
+    let mut day = day(Mode::Asynchronous, isolated(A));
+    let at = |second| Move { time: seconds(second)..seconds(second + 1), cause: Cause::Failover };
+    network(&mut day).moves = vec![at(19), at(25)];
+
+    assert_eq!(with(&day, Kind::NeedlessFailover), ["the fleet"]);
 }
 
 #[test]

@@ -102,7 +102,8 @@ impl Play<'_> {
         let cause = match &*switch.cause {
             "quorum_lost" | "quorum_back" => Cause::Failover,
             _ if self.history.is_forcing => Cause::Force,
-            _ => Cause::Command,
+            "command" => Cause::Command,
+            _ => Cause::Failover,
         };
         // The entry has the time of the decision, and the instances follow it.
         self.applications.network.as_mut()?.moves.push(Move { time: at..at + DELAY, cause });

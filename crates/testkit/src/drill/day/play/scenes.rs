@@ -104,7 +104,6 @@ impl Play<'_> {
                 stop(&mut self.instance().process);
                 damage.stopped = Some(chosen);
                 self.note_missing(Node::Instance(site), true);
-                self.note(Event::Instance, None, now..self.journal.clock.now(), None);
             }
             Trouble::KillMember => {
                 self.stage.etcd[chosen].kill();
