@@ -55,6 +55,7 @@ cargo xtask drill day [options]
                           cut+destroy          the active cluster is destroyed meanwhile, and replaced by an empty one
                           cut+FAULT            kill-instance, pause-instance, kill-member or switch strikes during the cut
                           one-loses-standby    the instance in C loses the standby; then the active cluster is destroyed
+                          one-loses-active     the instance in C loses the active cluster
                           two-lose-active      the instances beside the standby and in C lose the active cluster
                           one-loses-both       all instances lose the active cluster, and the one beside it the standby too
                           active-site-is-deaf  no packet reaches the site of the active cluster
