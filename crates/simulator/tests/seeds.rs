@@ -281,29 +281,26 @@ fn a_copier_that_stalls_and_reports_no_lag_is_found() {
 
 /// Where the absence of a rule is looked for.
 enum Among {
-    /// From this seed on, with this step.
-    Seeds(usize, usize),
+    /// From this seed on.
+    Seeds(usize),
     Case(&'static str),
 }
 
 /// The days that need a rule, and the violation that it prevents there.
 fn need(rule: Rule) -> (Among, &'static str) {
     use Among::{Case, Seeds};
-    let (asynchronous, synchronous) = (Seeds(1_000_000, 1), Seeds(4_000_002, 1));
-    // Every 21st synchronous seed is a day of transactions.
-    let transactions = Seeds(4_000_007, 21);
+    let (asynchronous, synchronous) = (Seeds(1_000_000), Seeds(4_000_002));
     match rule {
         Rule::Acknowledgement | Rule::Decision | Rule::CatchUp | Rule::Eligibility => (synchronous, LOST),
         Rule::Watermark => (synchronous, "consumed records gone from their offset"),
         Rule::Commit => (synchronous, "commits that have gone back"),
-        Rule::Transaction => (transactions, LOST),
-        Rule::Completion => (Seeds(7_000_001, 1), "transactions without their group offset"),
-        Rule::Flush => (Seeds(6_000_001, 1), LOST),
-        Rule::Pending => (Seeds(6_000_001, 1), "commits that have gone back"),
-        Rule::Manifest | Rule::WholeRecords => (Seeds(7_000_001, 1), "records missing from a transaction"),
-        Rule::WholeOffsets => (Seeds(7_000_001, 1), "group offsets without their transaction"),
-        Rule::Continuation => (Seeds(7_000_001, 1), LOST),
-        Rule::Kept => (Seeds(7_000_001, 1), DUPLICATE),
+        Rule::Completion => (Seeds(7_000_001), "transactions without their group offset"),
+        Rule::Transaction | Rule::Flush => (Seeds(6_000_001), LOST),
+        Rule::Pending => (Seeds(6_000_001), "commits that have gone back"),
+        Rule::Manifest | Rule::WholeRecords => (Seeds(7_000_001), "records missing from a transaction"),
+        Rule::WholeOffsets => (Seeds(7_000_001), "group offsets without their transaction"),
+        Rule::Continuation => (Seeds(7_000_001), LOST),
+        Rule::Kept => (Seeds(7_000_001), DUPLICATE),
         Rule::Topic => (synchronous, "is missing"),
         Rule::Continuity => (synchronous, "jumps of offsets without a cause"),
         Rule::Resend => (synchronous, DUPLICATE),
@@ -349,7 +346,7 @@ fn each_rule_of_replication_is_missed_by_the_violation_that_it_prevents() {
     let is_missed = |(name, rule): &(&str, Rule)| {
         let (among, violation) = need(*rule);
         let day = |number| match among {
-            Among::Seeds(first, step) => format!("--seed {}", first + number * step),
+            Among::Seeds(first) => format!("--seed {}", first + number),
             Among::Case(case) => format!("--case {case} --seed {number}"),
         };
         let found = (0..SEARCHED)
