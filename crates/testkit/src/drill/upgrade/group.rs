@@ -37,7 +37,7 @@ impl Group {
                 }
             }
             Event::Error(error) => {
-                self.events.push(clients::Event::Err { t, fatal: false, msg: error.to_string() })
+                self.events.push(clients::Event::Err { t, fatal: false, msg: error.to_string() });
             }
             Event::Assigned(_) | Event::Note(_) => {}
         }
