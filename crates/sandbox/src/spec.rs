@@ -34,6 +34,10 @@ pub struct ClusterSpec {
     pub partition_bytes: usize,
     /// How long a new group waits for more members (`group.initial.rebalance.delay.ms`).
     pub initial_rebalance_delay: Duration,
+    /// How often members of the consumer protocol send heartbeats (`group.consumer.heartbeat.interval.ms`).
+    pub consumer_heartbeat_interval: Duration,
+    /// Such a member is removed after this time without one (`group.consumer.session.timeout.ms`).
+    pub consumer_session_timeout: Duration,
     /// A partition that never held a record accepts only sequence 0, as from Kafka 4.5 on (KAFKA-15591).
     pub strict_first_sequence: bool,
     /// Brokers refuse timestamps that are too far ahead, and plain uncompressed records without a key in compacted topics.
@@ -62,6 +66,8 @@ impl ClusterSpec {
             tick: Duration::from_millis(20),
             partition_bytes: 64 << 20,
             initial_rebalance_delay: Duration::ZERO,
+            consumer_heartbeat_interval: Duration::from_millis(500),
+            consumer_session_timeout: Duration::from_secs(6),
             strict_first_sequence: false,
             validates_records: false,
             has_topic_ids: true,

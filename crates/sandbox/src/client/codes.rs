@@ -67,6 +67,9 @@ codes! {
     PRODUCER_FENCED = 90,
     UNKNOWN_TOPIC_ID = 100,
     INCONSISTENT_TOPIC_ID = 103,
+    FENCED_MEMBER_EPOCH = 110,
+    UNRELEASED_INSTANCE_ID = 111,
+    STALE_MEMBER_EPOCH = 113,
 }
 
 /// Does the code say that the metadata of the partition is old, or that its leader is moving?

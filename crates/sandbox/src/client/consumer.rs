@@ -1,4 +1,4 @@
-//! A member of a classic consumer group: joins, fetches from all leaders at once, commits, and rejoins when it must.
+//! A member of a consumer group: joins, fetches from all leaders at once, commits, and rejoins when it must. With the classic protocol:
 //!
 //! ```text
 //!   find coordinator ─▶ join ─▶ sync ─▶ committed offsets ─▶ fetch, heartbeat, commit ─▶ revoke (commit) ─┐
@@ -48,6 +48,16 @@ pub enum Reset {
     Latest,
 }
 
+/// `group.protocol`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum GroupProtocol {
+    /// JoinGroup and SyncGroup, with the eager range assignor.
+    #[default]
+    Classic,
+    /// ConsumerGroupHeartbeat (KIP-848). The broker sets the session timeout and the heartbeat interval.
+    Consumer,
+}
+
 /// Settings of a consumer. The defaults are those of the Java client, except that it begins at the earliest record.
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
@@ -59,7 +69,12 @@ pub struct ConsumerConfig {
     pub topic: String,
     /// The name of this member in the group (KIP-345): who joins under it takes the place of who did before, and nobody waits for
     /// that one's session to end. Default none; where there is one, no two members may have the same.
+    /// With [`GroupProtocol::Consumer`] the former member must have left, or UNRELEASED_INSTANCE_ID is an [`Event::Error`].
     pub instance: Option<String>,
+    /// Whether FENCED_INSTANCE_ID is an [`Event::Error`] for a classic member too. It is fatal to Java and librdkafka. Default false.
+    pub reports_fencing: bool,
+    /// Default [`GroupProtocol::Classic`].
+    pub protocol: GroupProtocol,
     /// Where to begin without a usable offset. Default [`Reset::Earliest`].
     pub reset: Reset,
     /// How long the coordinator waits for a sign of life. Default 45 s; within the broker's limits (6 s to 30 min).
@@ -91,6 +106,8 @@ impl ConsumerConfig {
             group: group.to_owned(),
             topic: topic.to_owned(),
             instance: None,
+            reports_fencing: false,
+            protocol: GroupProtocol::Classic,
             reset: Reset::Earliest,
             session_timeout: Duration::from_secs(45),
             heartbeat_interval: Duration::from_secs(3),

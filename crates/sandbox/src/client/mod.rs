@@ -24,7 +24,7 @@ pub mod transaction;
 
 pub use admin::Admin;
 pub use config::ClientConfig;
-pub use consumer::{Consumer, ConsumerConfig, Event, Reset};
+pub use consumer::{Consumer, ConsumerConfig, Event, GroupProtocol, Reset};
 pub use error::ClientError;
 pub use login::Login;
 pub use mirror::{Mirror, MirrorConfig};

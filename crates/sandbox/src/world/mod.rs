@@ -118,6 +118,8 @@ impl Shared {
         };
         let groups = Groups::new(GroupConfig {
             initial_rebalance_delay: spec.initial_rebalance_delay,
+            consumer_heartbeat_interval: spec.consumer_heartbeat_interval,
+            consumer_session_timeout: spec.consumer_session_timeout,
             ..GroupConfig::default()
         });
         let mut world = World {

@@ -95,6 +95,13 @@ impl Fetcher {
         }
     }
 
+    pub(super) fn beginning_at(mut self, positions: &BTreeMap<i32, Position>) -> Self {
+        for (index, position) in positions {
+            self.move_to(*index, *position);
+        }
+        self
+    }
+
     /// Runs until it is dropped, or nobody takes events any more.
     pub(super) async fn run(mut self) {
         let assigned = Event::Assigned(self.partitions.keys().copied().collect());

@@ -1,5 +1,7 @@
 //! The task of a member: the group protocol. What it is assigned is fetched by a task of its own.
 
+mod heartbeats;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -14,7 +16,7 @@ use tokio::{
 };
 
 use super::{
-    ConsumerConfig, Event, Notification,
+    ConsumerConfig, Event, GroupProtocol, Notification,
     assignor::assign,
     fetch::{Fetcher, Position},
     progress::Progress,
@@ -81,7 +83,14 @@ impl Member {
     }
 
     /// Runs until it is stopped; then commits and leaves.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(self) {
+        match self.config.protocol {
+            GroupProtocol::Classic => Box::pin(self.run_classic()).await,
+            GroupProtocol::Consumer => Box::pin(heartbeats::run(self)).await,
+        }
+    }
+
+    async fn run_classic(mut self) {
         let mut stopped = self.stopped.clone();
         loop {
             let joined = tokio::select! {
@@ -335,6 +344,11 @@ impl Member {
             Some(codes::REBALANCE_IN_PROGRESS) => return Some(End::Rebalance),
             Some(codes::ILLEGAL_GENERATION) => {
                 self.me.generation = -1;
+                Some(End::Lost)
+            }
+            Some(codes::FENCED_INSTANCE_ID) if self.config.reports_fencing => {
+                self.emit(Event::Error(error.clone()));
+                self.me = Membership::NONE;
                 Some(End::Lost)
             }
             // A commit for a group that is gone is answered with 69 from version 9 on.

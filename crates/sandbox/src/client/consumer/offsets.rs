@@ -29,10 +29,20 @@ pub(crate) async fn committed(
     topic: &str,
     partitions: &[i32],
 ) -> Result<BTreeMap<i32, Position>, ClientError> {
+    committed_for(connection, Struct::new().with("GroupId", group), topic, partitions).await
+}
+
+/// The same. `asker` has the fields that name the group, and a member of the consumer protocol.
+pub(super) async fn committed_for(
+    connection: &Connection,
+    asker: Struct,
+    topic: &str,
+    partitions: &[i32],
+) -> Result<BTreeMap<i32, Position>, ClientError> {
     let version = connection.version(OFFSET_FETCH, OFFSET_FETCH_MAX)?;
     let indexes: Vec<Value> = partitions.iter().map(|p| Value::from(*p)).collect();
     let topics = vec![Struct::new().with("Name", topic).with("PartitionIndexes", indexes)];
-    let group = Struct::new().with("GroupId", group).with("Topics", topics);
+    let group = asker.with("Topics", topics);
     let grouped = version >= OFFSET_FETCH_GROUPS;
     let body = if grouped { Struct::new().with("Groups", vec![group]) } else { group };
     let answer = connection.call(OFFSET_FETCH, version, &body.with("RequireStable", true)).await?;

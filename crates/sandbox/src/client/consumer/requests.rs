@@ -125,6 +125,6 @@ pub(super) fn commit(
         .with("Topics", vec![topic])
 }
 
-fn millis(duration: Duration) -> i32 {
+pub(super) fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
