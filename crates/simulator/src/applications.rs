@@ -1,15 +1,20 @@
 //! The producers and consumers of a day. They note what they write and read for the judge.
 
 mod direct;
+mod ends;
+mod idle;
+mod members;
+mod shifts;
+mod spared;
 mod transactions;
 
+pub(crate) use idle::IDLE_TOPIC;
 pub(crate) use transactions::error_code;
 
 use crate::{log, machine::Machine, setup::Setup, sys};
 use bytes::Bytes;
 use pointsman_sandbox::client::{
-    ClientConfig, Consumer, ConsumerConfig, Delivery, Event, ProduceError, Producer, ProducerConfig,
-    batch::Record,
+    ClientConfig, Consumer, ConsumerConfig, Delivery, Event, ProduceError, ProducerConfig, batch::Record,
 };
 use pointsman_testkit::{
     judge::{self, Day, Group, Outcome, Read, Reader, Write, Writer},
@@ -17,7 +22,10 @@ use pointsman_testkit::{
 };
 use std::{
     collections::HashSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicUsize},
+    },
     time::Duration,
 };
 use tokio::{
@@ -56,6 +64,9 @@ pub(crate) struct Applications {
     pace: watch::Sender<Pace>,
     /// The records in flight.
     deliveries: TaskTracker,
+    skew: shifts::Skew,
+    spared: Arc<Mutex<spared::Spared>>,
+    started_members: AtomicUsize,
 }
 
 /// How fast writers write. Most records are written around events, where they can show a race.
@@ -103,6 +114,9 @@ impl Applications {
             groups: Mutex::default(),
             pace: watch::Sender::new(Pace::BurstUntil(Duration::ZERO)),
             deliveries: TaskTracker::new(),
+            skew: Arc::default(),
+            spared: Arc::default(),
+            started_members: AtomicUsize::new(0),
         }
     }
 
@@ -136,8 +150,8 @@ impl Applications {
         let (topic, mut pace, deliveries) = (topic.clone(), self.pace.subscribe(), self.deliveries.clone());
         let (latency, rewrites) = (self.setup.latency, topic.is_table.then(|| self.rewrites.clone()));
         let large_percent = if self.setup.has_large_records && !topic.is_table { 3 } else { 0 };
+        let mut producer = self.shifts(config, &topic);
         machine.spawn(WRITERS, async move {
-            let producer = Producer::start(config);
             for number in 0.. {
                 let current = *pace.wait_for(|pace| *pace != Pace::Stopped).await.expect("the day goes on");
                 let former = rewrites.as_ref().and_then(|rewrites| lock(rewrites).pop());
@@ -145,6 +159,7 @@ impl Applications {
                 if let Some(former) = former {
                     (write.key, write.partition) = (former.key, former.partition);
                 }
+                write.is_tombstone &= !producer.is_behind();
                 let record = record(&write, if rng.chance(large_percent) { LARGE_RECORD } else { 8 });
                 let partition = write.partition.cast_signed();
                 let index = notes.add(write);
@@ -200,7 +215,7 @@ impl Applications {
         lock(&self.groups).extend((members > 0).then(|| (config.clone(), notes.clone())));
         let all = Vec::from_iter(0..i32::from(topic.partitions));
         for _ in 0..members.max(1) {
-            let (config, all, notes) = (config.clone(), all.clone(), notes.clone());
+            let (config, all, notes) = (self.member(&config), all.clone(), notes.clone());
             machine.spawn(READERS, async move {
                 let consumer =
                     if members == 0 { Consumer::assign(config, &all) } else { Consumer::start(config) };
@@ -213,6 +228,7 @@ impl Applications {
     pub(crate) fn add_members(&self, machine: &mut Machine) {
         let strands = self.setup.strands_records();
         for (config, notes) in lock(&self.groups).clone() {
+            let config = self.member(&config);
             machine.spawn(READERS, async move { notes.consume(Consumer::start(config), strands).await });
         }
     }
@@ -248,7 +264,7 @@ impl Applications {
         day.topics
             .iter_mut()
             .flat_map(|topic| &mut topic.writers)
-            .filter(|writer| !writer.is_direct)
+            .filter(|writer| !writer.is_direct && !writer.name.starts_with(IDLE_TOPIC))
             .for_each(|writer| writer.alive_at = sys::now());
         // This ends their pauses.
         self.pace.send_modify(|_| ());

@@ -1,5 +1,6 @@
 //! Days with a name and fixed steps. Unlike a seed, a case still has its events after the code has changed. The seed draws only the rest.
 
+mod applications;
 mod races;
 mod sites;
 
@@ -9,6 +10,7 @@ use crate::{
     plan::{self, Ending, Event, Fault, Impairment, Plant, Step},
     setup::{self, Setup, Synchronous},
     synchronous::{self, Script},
+    variety::Variety,
 };
 use pointsman_testkit::rng::Rng;
 use std::time::Duration;
@@ -333,6 +335,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Case> {
         .chain(PARTIAL)
         .chain(FAILING)
         .chain(sites::ALL)
+        .chain(applications::ALL)
         .chain(synchronous::cases::ALL)
 }
 
@@ -341,7 +344,7 @@ impl Case {
     ///
     /// With the world or partial outages, odd seeds are synchronous, and the last two of each four have a fleet with peers.
     pub(crate) fn draw(&self, seed: u64, rng: &mut Rng) -> (Setup, Vec<Step>) {
-        let drawn = Setup::draw(setup::REPLICATED, rng);
+        let drawn = Setup { variety: Variety::default(), ..Setup::draw(setup::REPLICATED, rng) };
         let chains = vec![&setup::CHAINS[0][..]];
         let usual = Setup { instances: 1, chains, has_transactions: true, fails_back: false, ..drawn };
         let setup = (self.setup)(usual);

@@ -40,6 +40,13 @@ pub(crate) const ALL: &[Known] = &[
     known("switch-during-a-rebalance", 0..10, Kind::Reread),
     known("failover-before-a-group-goes-back", 7..200, Kind::Duplicate),
     known("switch-points-fail-over-and-back", 0..5, Kind::Reread),
+    known("empty-partition-at-a-failover", 0..4, Kind::ShortOfEnd),
+    known("end-goes-back-at-a-failover", 0..4, Kind::EndWentBack),
+    known("small-steps-after-a-failover", 0..4, Kind::Unconsumed),
+    known("static-member-comes-back", 0..4, Kind::Dead),
+    known("producer-clock-is-ahead", 0..4, Kind::WrongValue),
+    known("stray-write-and-a-slow-clock", 0..4, Kind::Duplicate),
+    known("static-member-after-a-restart", 0..4, Kind::Dead),
 ];
 
 static MET: OnceLock<Met> = OnceLock::new();

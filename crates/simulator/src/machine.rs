@@ -144,7 +144,7 @@ impl Machine {
         };
         sys::advance_to(start(process));
         sys::network::set_host(name.rsplit('@').next().unwrap_or(name));
-        log::as_process(name, || process.take_turn());
+        log::as_process(name, || sys::clock::as_process(name, || process.take_turn()));
         true
     }
 }

@@ -26,6 +26,7 @@ mod sites;
 mod stage;
 mod synchronous;
 mod sys;
+mod variety;
 
 use clap::{Parser, builder::PossibleValuesParser};
 use known::Met;

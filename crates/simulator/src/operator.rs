@@ -121,8 +121,9 @@ impl Stage {
         let status = self.poll(|stage| stage.chain_status(0, chain))?;
         let planned = items(&status["switches"])
             .filter(|switch| switch["cause"] == "failback" || switch["cause"] == "behind");
-        let times = planned
-            .filter_map(|switch| Duration::from_millis(switch["at_ms"].as_u64()?).checked_sub(sys::EPOCH));
+        let epoch = sys::clock::epoch_of(&crate::stage::process(0));
+        let times =
+            planned.filter_map(|switch| Duration::from_millis(switch["at_ms"].as_u64()?).checked_sub(epoch));
         Ok(times.map(|at| at.saturating_sub(self.setup.latency * 40)..at).collect())
     }
 

@@ -6,6 +6,7 @@ mod outages;
 mod partial;
 mod positions;
 mod sites;
+mod variety;
 mod world;
 
 use crate::{
@@ -57,6 +58,8 @@ pub(crate) struct Play {
     reconnected_at: Duration,
     /// The topic of the transactions. It is on the last chain.
     payments: Option<Topic>,
+    /// The topic with empty and idle partitions.
+    idle: Option<Topic>,
     /// Only with network partitions.
     witnesses: Option<Trial>,
     world: world::World,
@@ -92,6 +95,7 @@ impl Play {
             prices,
             seasonal,
             followed: Vec::new(),
+            idle: None,
             migrations: 0,
             lost: None,
             world: world::World::default(),
@@ -101,6 +105,7 @@ impl Play {
 
     /// Returns what `replication verify` objects to at the end. An error says why the day has not got there.
     pub(crate) fn run(&mut self, steps: &[Step]) -> Result<Option<String>, String> {
+        self.prepare_variety(steps)?;
         if let Some(sites) = self.stage.setup.sites {
             return self.run_on_sites(sites, steps).and_then(|()| self.finish());
         }
@@ -109,6 +114,7 @@ impl Play {
         self.stage.machine.run_for(CHECK_INTERVAL + self.stage.setup.latency * 10);
         self.stage.await_complete()?;
         self.open_topics(steps);
+        self.start_variety(steps);
         observer::restart(&mut self.stage, &self.applications);
         if let Some(payments) = &self.payments {
             let Stage { machine, rng, .. } = &mut self.stage;
@@ -124,7 +130,9 @@ impl Play {
             if self.lost.is_none() {
                 self.note_copies();
             }
+            self.begin_step(step);
             self.play(*step).map_err(|why| format!("step {number}: {why}"))?;
+            self.end_step(step);
             self.applications.resume_writers();
             self.stage.machine.run_for(step.pause);
         }

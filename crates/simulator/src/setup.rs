@@ -1,6 +1,6 @@
 //! What a seed draws first: the clusters, the configuration of Pointsman, and the traffic.
 
-use crate::{sites::Sites, sys::BALANCER};
+use crate::{sites::Sites, sys::BALANCER, variety::Variety};
 use pointsman_testkit::{
     partitions::{INSTANCES, MEMBERS},
     rng::Rng,
@@ -111,6 +111,8 @@ pub(crate) struct Setup {
     pub(crate) sites: Option<Sites>,
     /// The data planes serve without a permit, which the judges must notice.
     pub(crate) ignores_permit: bool,
+    /// Only whole days use it.
+    pub(crate) variety: Variety,
 }
 
 /// A fleet with `peer_listen`, on an etcd of three members.
@@ -331,6 +333,7 @@ impl Setup {
             synchronous: None,
             refuses_without_standby: false,
             ignores_permit: false,
+            variety: Variety::draw(rng),
         }
     }
 

@@ -264,6 +264,9 @@ fn start_cluster(machine: &mut Machine, setup: &Setup, name: &str) -> Result<Arc
         strict_first_sequence: setup.strict_first_sequence,
         has_topic_ids: setup.has_topic_ids,
         initial_rebalance_delay: setup.rebalance_delay,
+        // The times of classic members.
+        consumer_heartbeat_interval: setup.scaled(Duration::from_secs(3)),
+        consumer_session_timeout: setup.scaled(Duration::from_secs(45)),
         tick: if setup.is_lean() { TICK * 4 } else { TICK },
         ..ClusterSpec::new(name, setup.brokers.into())
     };

@@ -38,13 +38,16 @@ impl Play {
     pub(super) fn run_on_sites(&mut self, sites: Sites, steps: &[Step]) -> Result<(), String> {
         self.start_servers(sites)?;
         self.start_clients(sites);
+        self.start_variety(steps);
         self.stage.machine.run_for(HISTORY);
         self.stage.await_ready()?;
         let network = Network::new(self.mode(), self.stage.setup.refuses_without_standby, sys::now());
         self.applications.day().network = Some(network);
         for (step, number) in steps.iter().zip(1..) {
             log::note(&format!("step {number}: {step:?}"));
+            self.begin_step(step);
             self.apply(step)
+                .map(|()| self.end_step(step))
                 .and_then(|()| self.look(Cause::Command, sys::now()))
                 .and_then(|()| self.watch(step.pause))
                 .map_err(|why| format!("step {number}: {why}"))?;

@@ -8,11 +8,7 @@ use pointsman_core::log::{
 };
 use pointsman_sandbox::{Action, Cluster, Injected, client::batch::decode};
 use pointsman_wire::{ApiKey, BatchHeader};
-use std::{
-    collections::HashSet,
-    sync::Arc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -206,11 +202,8 @@ fn ids_from(batch: &FetchedBatch<'_>, start: i64) -> Vec<String> {
 async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration, expires: bool) {
     loop {
         sleep(interval).await;
-        let horizon = SystemTime::now().duration_since(UNIX_EPOCH + TOMBSTONES).ok().filter(|_| expires);
-        cluster.compact_before(
-            &topic,
-            horizon.and_then(|at| at.as_millis().try_into().ok()).unwrap_or(i64::MIN),
-        );
+        let horizon = sys::clock::true_ms() - i64::try_from(TOMBSTONES.as_millis()).expect("a short time");
+        cluster.compact_before(&topic, if expires { horizon } else { i64::MIN });
     }
 }
 
@@ -218,7 +211,7 @@ async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration, expir
 pub(super) async fn clean_up(cluster: Arc<Cluster>) {
     loop {
         sleep(CLEAN_UP_INTERVAL).await;
-        let now_ms = i64::try_from((sys::EPOCH + sys::now()).as_millis()).expect("a time of this age");
+        let now_ms = sys::clock::true_ms();
         cluster.expire(now_ms);
         cluster.clean(now_ms, TAIL);
     }

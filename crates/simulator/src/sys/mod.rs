@@ -6,6 +6,7 @@
 #![allow(unsafe_code, reason = "a function of the C library cannot be replaced without it")]
 
 pub(crate) mod blocking;
+pub(crate) mod clock;
 mod descriptors;
 mod entropy;
 mod memory;
@@ -29,8 +30,8 @@ use std::{
     time::Duration,
 };
 
-/// The Unix time at which each simulation begins.
-pub(crate) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+/// The Unix time at which each simulation begins, on a [clock] that is right.
+const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// A runtime that is still busy after so many rounds has used up a millisecond. So a loop that waits for the clock ends.
 const BUSY_ROUNDS: u32 = 200;
 /// Real seconds after which the kernel ends a simulation that hangs.
@@ -127,7 +128,7 @@ unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_i
         // SAFETY: the caller's arguments.
         return narrow(unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) });
     }
-    let now = if clock == libc::CLOCK_REALTIME { EPOCH + now() } else { now() };
+    let now = if clock == libc::CLOCK_REALTIME { clock::wall() } else { now() };
     let now = timespec { tv_sec: now.as_secs().cast_signed(), tv_nsec: now.subsec_nanos().into() };
     // SAFETY: the caller provides room for the result.
     unsafe { time.write(now) };

@@ -1,0 +1,79 @@
+//! The [known faults](crate::known) that only certain applications meet.
+
+use super::{CRASH, Case, QUIET, RETURN, SWITCH, case, lose, plain};
+use crate::{
+    applications::WRITERS,
+    plan::{Ending, Event, Step},
+    setup::Setup,
+    sys::clock::Clocks,
+    variety::{EndReader, Idle, MINUTE_MS, Variety},
+};
+use pointsman_sandbox::client::GroupProtocol;
+use std::time::Duration;
+
+const FAIL: Step = lose(Ending::Sudden);
+/// The standby gets no copies from here until after the failover.
+const LAG: Step = QUIET.lag(1_500).pause(300);
+
+pub(super) const ALL: &[Case] = &[
+    case(
+        "empty-partition-at-a-failover",
+        |usual| {
+            let end_readers = [Some(EndReader::Follower), None];
+            with(usual, Variety { idle: Some([Idle::Never; 2]), end_readers, ..Variety::default() })
+        },
+        &[FAIL.pause(13_000), RETURN.pause(0)],
+    ),
+    case(
+        "end-goes-back-at-a-failover",
+        |usual| with(usual, engine(None)),
+        &[LAG, Step::of(Event::Sleep(WRITERS, Duration::from_secs(8))).pause(700), FAIL, RETURN.pause(0)],
+    ),
+    case(
+        "small-steps-after-a-failover",
+        |usual| {
+            with(usual, Variety { idle: Some([Idle::AtStart, Idle::AfterFailover]), ..engine(Some(1_000)) })
+        },
+        &[FAIL, RETURN.pause(0)],
+    ),
+    case(
+        "static-member-comes-back",
+        |usual| {
+            with(usual, Variety { protocol: GroupProtocol::Consumer, is_static: true, ..Variety::default() })
+        },
+        &[FAIL.pause(3_000), RETURN.pause(0), SWITCH.pause(3_000)],
+    ),
+    case(
+        "static-member-after-a-restart",
+        classic_static,
+        &[FAIL.pause(3_000), RETURN.pause(0), QUIET.fault(0, CRASH).pause(0), FAIL, RETURN.pause(0)],
+    ),
+    case(
+        "producer-clock-is-ahead",
+        |usual| with(usual, Variety { skews_ms: [2 * MINUTE_MS, 0], ..Variety::default() }),
+        &[LAG, FAIL, RETURN],
+    ),
+    case(
+        "stray-write-and-a-slow-clock",
+        // The instance is 45 s behind.
+        |usual| {
+            with(
+                usual,
+                Variety { clocks: Clocks { most_ms: 60_000, ..Clocks::default() }, ..Variety::default() },
+            )
+        },
+        &[SWITCH.pause(1_000), Step::of(Event::Stray { is_resent: true })],
+    ),
+];
+
+fn with(usual: Setup, variety: Variety) -> Setup {
+    Setup { variety, ..plain(usual) }
+}
+
+fn classic_static(usual: Setup) -> Setup {
+    with(usual, Variety { is_static: true, ..Variety::default() })
+}
+
+fn engine(limit: Option<u64>) -> Variety {
+    Variety { end_readers: [Some(EndReader::Engine { limit }), None], ..Variety::default() }
+}

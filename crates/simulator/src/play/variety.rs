@@ -1,0 +1,170 @@
+//! What the [variety](crate::variety) of a day adds to its start and to each step.
+
+use super::Play;
+use crate::{
+    applications::{IDLE_TOPIC, Topic},
+    change::{At, Change},
+    known,
+    plan::{Event, Fault, Step},
+    setup::Synchronous,
+    stage::Stage,
+    sys::clock::{self, Clocks},
+    variety::Idle,
+};
+use pointsman_testkit::rng::Rng;
+
+/// Pointsman takes a late record for a direct write if it is stamped this long after the failover.
+const TRUSTED_MS: i64 = 5_000;
+
+impl Play {
+    /// Before the instances start.
+    pub(super) fn prepare_variety(&mut self, steps: &[Step]) -> Result<(), String> {
+        let has_strays = steps.iter().any(|step| matches!(step.event, Event::Switch { strays: true, .. }));
+        if has_strays && known::avoids("stray-write-and-a-slow-clock") {
+            self.stage.setup.variety.clocks = Clocks::default();
+        }
+        let variety = self.stage.setup.variety;
+        // The status gives the time of a failback by the clock of the leader, and does not say who that was.
+        clock::set(Clocks { instances_agree: self.stage.setup.fails_back, ..variety.clocks });
+        self.applications.hand_over(variety.skews_ms[0]);
+        self.avoid_faults_of_members(steps);
+        if variety.idle.is_some() {
+            self.stage.create_topic(self.stage.setup.chains.len() - 1, IDLE_TOPIC, 2, false)?;
+            self.idle = Some(self.applications.add_topic(IDLE_TOPIC, 2, false));
+        }
+        Ok(())
+    }
+
+    /// After the usual applications have started.
+    pub(super) fn start_variety(&mut self, steps: &[Step]) {
+        let has_table = self.followed.iter().any(|topic| topic.is_table);
+        if self.stage.setup.variety.has_handovers() && self.prices.is_table && !has_table {
+            self.open(&self.prices.clone());
+            self.followed.insert(0, self.prices.clone());
+        }
+        if let Some(topic) = self.idle.clone() {
+            self.write_idle(Idle::AtStart);
+            self.applications.start_reader(&mut self.stage.machine, &topic, 1);
+            self.start_end_readers(&topic);
+        }
+        // They know no leader epochs, so they skip records after an unclean election, as they do without Pointsman.
+        let has_election = steps.iter().any(|step| {
+            matches!(step.event, Event::World(Change::UncleanElection(At::Active) | Change::DeepElection))
+        });
+        if !has_election {
+            self.start_end_readers(&self.followed[0].clone());
+        }
+    }
+
+    pub(super) fn begin_step(&self, step: &Step) {
+        if self.may_leave_records(step.event) {
+            self.applications.begin_sparing();
+        }
+    }
+
+    pub(super) fn end_step(&mut self, step: &Step) {
+        if self.may_leave_records(step.event) {
+            self.applications.end_sparing();
+        }
+        if self.may_fail_over(step.event) {
+            self.write_idle(Idle::AfterFailover);
+        }
+        if self.may_fail_over(step.event) || matches!(step.event, Event::Switch { .. }) {
+            self.hand_over(step.event);
+        }
+    }
+
+    /// Only a copy keeps the offsets that they store readable through an outage.
+    fn start_end_readers(&mut self, topic: &Topic) {
+        let Stage { machine, rng, setup, .. } = &mut self.stage;
+        for kind in setup.variety.end_readers.into_iter().flatten().filter(|_| setup.is_replicated) {
+            self.applications.start_end_reader(machine, topic, kind, Rng::new(rng.bits()));
+        }
+    }
+
+    /// Gives their records to the partitions of this kind that have none.
+    fn write_idle(&mut self, when: Idle) {
+        let Some((topic, kinds)) = self.idle.as_ref().zip(self.stage.setup.variety.idle.as_mut()) else {
+            return;
+        };
+        for (kind, partition) in kinds.iter_mut().zip(0..).filter(|(kind, _)| **kind == when) {
+            self.applications.write_once(&mut self.stage.machine, topic, partition);
+            *kind = Idle::Never;
+        }
+    }
+
+    /// The other producer of each writer takes over. That of the table begins with the keys whose last value has no copy.
+    fn hand_over(&self, event: Event) {
+        let (variety, former) = (self.stage.setup.variety, self.applications.skew_ms());
+        let Some(next) = variety.skews_ms.into_iter().find(|skew| *skew != former) else { return };
+        let may_be_ahead = former + 2 * i64::from(variety.clocks.most_ms) >= TRUSTED_MS;
+        if next < former
+            && may_be_ahead
+            && self.may_leave_records(event)
+            && known::avoids("producer-clock-is-ahead")
+        {
+            return;
+        }
+        self.applications.hand_over(next);
+        self.applications.rewrite_uncopied(&self.prices);
+    }
+
+    /// Whether an event may have a failover that leaves acknowledged records without a copy.
+    fn may_leave_records(&self, event: Event) -> bool {
+        let setup = &self.stage.setup;
+        setup.is_replicated && setup.synchronous != Some(Synchronous::Clean) && self.may_fail_over(event)
+    }
+
+    fn may_fail_over(&self, event: Event) -> bool {
+        match event {
+            Event::LoseStandby { .. } => self.stage.setup.shares_clusters(),
+            Event::Switch { .. }
+            | Event::Return
+            | Event::Migrate
+            | Event::Reset
+            | Event::Replicate
+            | Event::Exclude => false,
+            _ => !leaves_groups_alone(event),
+        }
+    }
+
+    /// Both are fatal to a static member whose group returns to a cluster that still lists it.
+    fn avoid_faults_of_members(&mut self, steps: &[Step]) {
+        let may_return = steps.iter().map(|step| self.rejoins(step.event)).sum::<usize>() > 1;
+        let restarts = |step: &Step| {
+            matches!(step.fault, Some((_, Fault::Restart { .. } | Fault::Crash { .. } | Fault::Disk(_))))
+        };
+        let is_avoided = match self.applications.has_consumer_protocol() {
+            true => known::avoids("static-member-comes-back"),
+            false => steps.iter().any(restarts) && known::avoids("static-member-after-a-restart"),
+        };
+        if may_return && is_avoided {
+            self.applications.make_members_dynamic();
+        }
+    }
+
+    /// How often an event may make groups join again. 2 also stands for more, and for a join on the same cluster.
+    fn rejoins(&self, event: Event) -> usize {
+        let setup = &self.stage.setup;
+        let is_simple = setup.has_standbys() && !setup.fails_back && setup.chains.len() == 1;
+        match event {
+            Event::Switch { .. } | Event::Lose { .. } if is_simple => 1,
+            Event::Return | Event::LoseStandby { .. } if setup.is_replicated && setup.chains.len() == 1 => 0,
+            _ if leaves_groups_alone(event) => 0,
+            _ => 2,
+        }
+    }
+}
+
+fn leaves_groups_alone(event: Event) -> bool {
+    matches!(
+        event,
+        Event::Quiet
+            | Event::Create
+            | Event::Join
+            | Event::Grow
+            | Event::Outgrow { .. }
+            | Event::Sleep(..)
+            | Event::World(_)
+    )
+}
