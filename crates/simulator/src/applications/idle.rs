@@ -29,7 +29,7 @@ impl Applications {
                 deliveries.spawn(notes.clone().await_delivery(delivery, index));
             }
             // A dropped producer gives up its records.
-            pending().await
+            pending::<()>().await;
         });
     }
 }

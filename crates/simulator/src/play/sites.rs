@@ -112,7 +112,7 @@ impl Play {
         if let Some(payments) = self.payments.clone() {
             let rng = Rng::new(self.stage.rng.bits());
             self.start_in(sites.payer, |play| {
-                play.applications.start_transactions(&mut play.stage.machine, &payments, rng)
+                play.applications.start_transactions(&mut play.stage.machine, &payments, rng);
             });
             self.start_in(reader, Self::read_payments);
         }

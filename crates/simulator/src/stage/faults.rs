@@ -26,7 +26,7 @@ impl Stage {
         self.remove_ended()?;
         match action {
             Action::Drop(links) => {
-                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Silence)))
+                self.faults.links.extend(links.iter().map(|link| (*link, Failure::Silence)));
             }
             Action::Reject(links) => {
                 self.faults.links.extend(links.iter().map(|link| (*link, Failure::Reset)));

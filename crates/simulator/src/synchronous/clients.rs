@@ -221,7 +221,7 @@ impl Client {
         let answer = self.call((ApiKey::FETCH, 11), &request.with("Topics", topics)).await;
         let answer = answer
             .inspect_err(|code| {
-                self.note_read_error(topic, reader, format!("a Fetch at {next} has error {code}"))
+                self.note_read_error(topic, reader, format!("a Fetch at {next} has error {code}"));
             })
             .ok()?;
         let (fetched, mut reads) =

@@ -167,7 +167,7 @@ impl Day {
         self.stage.bring_back()?;
         match trouble {
             Trouble::StandbyHangs | Trouble::StandbyDies | Trouble::StandbyRefuses(_) => {
-                self.note(Event::Standby, since)
+                self.note(Event::Standby, since);
             }
             Trouble::Unread => self.note(Event::Stall, since),
             Trouble::None | Trouble::Cut | Trouble::Crash | Trouble::Switch => {}
