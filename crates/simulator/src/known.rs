@@ -32,6 +32,8 @@ pub(crate) const ALL: &[Known] = &[
     known("leader-fails-over-without-the-standby", 0..1, Kind::Duplicate),
     known("site-of-the-active-cluster-is-deaf", 0..4, Kind::Duplicate),
     known("peers-are-cut-after-a-failover", 0..8, Kind::Dead),
+    known("crash-right-after-a-switch", 1..12, Kind::Dead),
+    known("stale-member-blocks-copied-commits", 0..6, Kind::Reread),
     known("refuse-waits-for-a-transaction", 0..8, Kind::Unserved),
     known("instance-keeps-its-clients", 0..2, Kind::Unserved),
     known("old-cluster-fails-after-a-switch", 0..5, Kind::Reread),

@@ -15,6 +15,12 @@ impl Applications {
         self.setup.variety.is_static = false;
     }
 
+    /// They use the classic protocol too.
+    pub(crate) fn make_members_plain(&mut self) {
+        self.make_members_dynamic();
+        self.setup.variety.protocol = GroupProtocol::Classic;
+    }
+
     /// The settings of one further member.
     pub(super) fn member(&self, config: &ConsumerConfig) -> ConsumerConfig {
         let instance = format!("instance-{}", self.started_members.fetch_add(1, Relaxed));

@@ -3,7 +3,7 @@
 //! Each request goes to a random instance, as behind a load balancer.
 
 use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error, id_of, lock, record};
-use crate::{machine::Machine, sys};
+use crate::{known, machine::Machine, sys};
 use bytes::Bytes;
 use pointsman_core::log::copy::Fetched;
 pub(crate) use pointsman_sandbox::client::transaction::error_code;
@@ -63,7 +63,9 @@ struct Client {
     sends_offsets: bool,
     /// The last transaction was aborted on purpose, so the next one is not.
     has_aborted: bool,
-    /// It has had an error after which librdkafka gives up its producer.
+    /// Like librdkafka, it gives up its producer at OUT_OF_ORDER_SEQUENCE_NUMBER. Java aborts, and goes on.
+    is_strict: bool,
+    /// It has had that error.
     is_dead: bool,
     rng: Rng,
 }
@@ -146,6 +148,7 @@ impl Applications {
             timeout_ms: self.timeout_ms(),
             sends_offsets: self.setup.sites.is_some_and(|sites| sites.sends_offsets),
             has_aborted: false,
+            is_strict: self.setup.sites.is_some() || !known::avoids("crash-right-after-a-switch"),
             is_dead: false,
             rng,
         }
@@ -285,7 +288,7 @@ impl Client {
             match self.send(api, request).await.map(|answer| (error_code(&answer), answer)) {
                 Some((None, answer)) => return Ok(answer),
                 Some((Some(code), _)) if !codes::retriable(code) && code != CONCURRENT_TRANSACTIONS => {
-                    self.is_dead = code == OUT_OF_ORDER_SEQUENCE_NUMBER;
+                    self.is_dead = self.is_strict && code == OUT_OF_ORDER_SEQUENCE_NUMBER;
                     return Err(format!("API {}: error {code}", api.0));
                 }
                 _ => sleep(BACKOFF).await,

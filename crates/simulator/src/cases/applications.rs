@@ -1,9 +1,9 @@
 //! The [known faults](crate::known) that only certain applications meet.
 
-use super::{CRASH, Case, QUIET, RETURN, SWITCH, case, lose, plain};
+use super::{CRASH, Case, QUIET, RESTART, RETURN, SWITCH, case, lose, plain};
 use crate::{
     applications::WRITERS,
-    plan::{Ending, Event, Step},
+    plan::{Ending, Event, Fault, Step},
     setup::Setup,
     sys::clock::Clocks,
     variety::{EndReader, Idle, MINUTE_MS, Variety},
@@ -14,6 +14,8 @@ use std::time::Duration;
 const FAIL: Step = lose(Ending::Sudden);
 /// The standby gets no copies from here until after the failover.
 const LAG: Step = QUIET.lag(1_500).pause(300);
+/// The instance dies, and has not stored what it has learnt since the step before.
+const UNSTORED: Step = QUIET.fault(0, Fault::Disk(Duration::from_secs(2)));
 
 pub(super) const ALL: &[Case] = &[
     case(
@@ -47,6 +49,16 @@ pub(super) const ALL: &[Case] = &[
         "static-member-after-a-restart",
         classic_static,
         &[FAIL.pause(3_000), RETURN.pause(0), QUIET.fault(0, CRASH).pause(0), FAIL, RETURN.pause(0)],
+    ),
+    case(
+        "stale-member-blocks-copied-commits",
+        |usual| with(usual, Variety { protocol: GroupProtocol::Consumer, ..Variety::default() }),
+        &[FAIL.pause(10_000), RETURN.fault(30, CRASH).pause(8_500), FAIL.fault(10, RESTART), RETURN.pause(0)],
+    ),
+    case(
+        "crash-right-after-a-switch",
+        |usual| usual,
+        &[SWITCH.pause(0), UNSTORED, SWITCH.pause(0), UNSTORED],
     ),
     case(
         "producer-clock-is-ahead",

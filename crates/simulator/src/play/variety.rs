@@ -128,7 +128,7 @@ impl Play {
         }
     }
 
-    /// Both are fatal to a static member whose group returns to a cluster that still lists it.
+    /// All need a group that returns to a cluster which still lists its member.
     fn avoid_faults_of_members(&mut self, steps: &[Step]) {
         let may_return = steps.iter().map(|step| self.rejoins(step.event)).sum::<usize>() > 1;
         let restarts = |step: &Step| {
@@ -140,6 +140,13 @@ impl Play {
         };
         if may_return && is_avoided {
             self.applications.make_members_dynamic();
+        }
+        let restarts_in_failover = |step: &Step| matches!(step.event, Event::Lose { .. }) && restarts(step);
+        if may_return
+            && steps.iter().any(restarts_in_failover)
+            && known::avoids("stale-member-blocks-copied-commits")
+        {
+            self.applications.make_members_plain();
         }
     }
 
