@@ -14,9 +14,11 @@ use pointsman_sandbox::{
 #[test]
 fn the_fillers_of_a_copy_that_lands_after_a_failover_reach_no_client() {
     let world = World::copied(2, "a");
-    world.clusters[SECONDARY].inject(Injected { api: 0, broker: None, times: 1, action: Action::Drop });
+    // The copy of "b" has to stay in flight, and a copy of the state may come before it.
+    world.clusters[SECONDARY].inject(Injected { api: 0, broker: None, times: 1_000, action: Action::Drop });
     world.client.write(ORDERS, "b");
     world.direct[SECONDARY].until_read(ORDERS, "a b");
+    world.clusters[SECONDARY].clear_injected();
     world.fail_over();
     world.client.until_read(ORDERS, "a b");
 
