@@ -103,7 +103,7 @@ fn main() -> io::Result<ExitCode> {
     });
     let passed = match options.seed {
         Some(seed) => {
-            sys::process::pin(0);
+            sys::process::pin(None);
             seed::run(&[seed], manner)?
         }
         None => {
@@ -144,7 +144,7 @@ fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>, manner: Manner) -> io::Resu
 
 /// Exits with the number of seeds that have failed.
 fn run_child(job: usize, seeds: &[u64], manner: Manner) -> ! {
-    sys::process::pin(job);
+    sys::process::pin(Some(job));
     let result = seed::run(seeds, manner)
         .inspect_err(|error| println!("seeds {seeds:?} fail without a result: {error}"));
     process::exit(if matches!(result, Ok(true)) { 0 } else { i32::try_from(seeds.len()).unwrap_or(1) })

@@ -24,13 +24,20 @@ pub(crate) fn wait() -> io::Result<(pid_t, ExitStatus)> {
 }
 
 /// Keeps this thread and later ones on one of the allowed cores. They take turns anyway, and waking another core is slow.
-pub(crate) fn pin(job: usize) {
+///
+/// Without the number of a job it stays where the kernel has put it, so that separate runs do not share one core.
+pub(crate) fn pin(job: Option<usize>) {
     let size = size_of::<cpu_set_t>();
     // SAFETY: a set is an array of `size * 8` bits.
     unsafe {
         let (mut allowed, mut chosen) = (mem::zeroed(), mem::zeroed());
         libc::sched_getaffinity(0, size, &raw mut allowed);
-        if let Some(core) = (0..size * 8).filter(|core| libc::CPU_ISSET(*core, &allowed)).cycle().nth(job) {
+        let mut cores = (0..size * 8).filter(|core| libc::CPU_ISSET(*core, &allowed));
+        let core = match job {
+            Some(job) => cores.cycle().nth(job),
+            None => cores.find(|core| usize::try_from(libc::sched_getcpu()) == Ok(*core)),
+        };
+        if let Some(core) = core {
             libc::CPU_SET(core, &mut chosen);
             libc::sched_setaffinity(0, size, &raw const chosen);
         }
