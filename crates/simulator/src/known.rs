@@ -29,7 +29,7 @@ pub(crate) const ALL: &[Known] = &[
     known("abandoned-write-after-a-failback", 0..6, Kind::Duplicate),
     known("two-instances-lose-the-active-cluster", 0..4, Kind::Unserved),
     known("leader-loses-both-clusters", 0..4, Kind::Unserved),
-    known("leader-fails-over-without-the-standby", 0..1, Kind::Duplicate),
+    known("leader-fails-over-without-the-standby", 2..7, Kind::Duplicate),
     known("site-of-the-active-cluster-is-deaf", 0..4, Kind::Duplicate),
     known("peers-are-cut-after-a-failover", 0..8, Kind::Dead),
     known("crash-right-after-a-switch", 1..12, Kind::Dead),

@@ -47,7 +47,7 @@ pub(super) const ALL: &[Case] = &[
     ),
     case(
         "leader-fails-over-without-the-standby",
-        |usual| quiet(usual, Sites::PLAIN),
+        |usual| usual.on_sites(Sites::PLAIN),
         &[scene(written::ONE_LOSES_BOTH)],
     ),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
