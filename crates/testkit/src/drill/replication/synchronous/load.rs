@@ -14,7 +14,7 @@ use crate::drill::replication::{
     stage::Stage,
 };
 use crate::drill::traffic::table::Figure;
-use crate::drill::trial::{Trial, consumed, is_idempotent, steady};
+use crate::drill::trial::{Trial, consumed, is_idempotent};
 use crate::judge::Kind;
 use crate::log::LogRecord;
 
@@ -36,8 +36,6 @@ struct Application {
     library: ClientKind,
     producer: Driver,
     consumer: Driver,
-    /// When all clients had begun to work. The errors of their start do not count.
-    steady_since: u64,
     /// The group's commits: the time from which on each was known, its partition and its offset.
     commits: Vec<(Duration, u32, u64)>,
 }
@@ -66,18 +64,16 @@ impl Load {
                 library,
                 producer: producer?,
                 consumer: consumer?,
-                steady_since: 0,
                 commits: Vec::new(),
             });
         }
         let writing = Writing { pause_ms: 100, deletes: true, ..Writing::plain(u32::MAX) };
-        let mut load = Self {
+        let load = Self {
             name: name.to_owned(),
             applications,
             table: stage.jobs.begin_writer(bootstrap, name, writing, "lz4")?,
         };
         load.wait_progress(stage)?;
-        load.applications.iter_mut().for_each(|application| application.steady_since = now_ns());
         Ok(load)
     }
 
@@ -121,9 +117,9 @@ impl Load {
 
 impl Application {
     fn judge(self, stage: &Stage, check: &str, mut trial: Trial) -> Result<Vec<Figure>, String> {
-        let Self { name, library, producer, consumer, steady_since, commits } = self;
+        let Self { name, library, producer, consumer, commits } = self;
         let produced = producer.finish(stage.patience);
-        trial.add_producer(&name, is_idempotent(library), &steady(&produced, steady_since));
+        trial.add_producer(&name, is_idempotent(library), &produced);
         // The verdict names what stays missing.
         let _ = stage.poll(|| consumer.look(|events| trial.check_read(&consumed(events))));
         let (seen, log) = (consumer.look(<[Event]>::to_vec), stage.jobs.read(&stage.bootstrap(), &name)?);
@@ -133,7 +129,7 @@ impl Application {
             std::fs::write(stage.dir.join(format!("{name}-{side}.jsonl")), lines)
                 .map_err(|e| e.to_string())?;
         }
-        trial.add_group(&name, &steady(&seen, steady_since)).commits = Some(commits);
+        trial.add_group(&name, &seen).commits = Some(commits);
         let record = |of: &Record| LogRecord {
             partition: of.partition,
             offset: of.offset,
