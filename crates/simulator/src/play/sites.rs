@@ -230,9 +230,9 @@ impl Play {
                 let copy = items(&report["standbys"][0]["topics"]).find(|copy| copy["topic"] == *name)?;
                 copy["lag_records"].as_u64()
             };
-            let uncopied = reports.iter().try_fold(0, |most, report| Some(lag(report)?.max(most)));
-            log::note(&format!("{name} has {uncopied:?} uncopied offsets"));
-            topic.announcements.push(Announcement { at: sys::now(), uncopied });
+            let lags = Vec::from_iter(reports.iter().map(lag));
+            log::note(&format!("{name} has {lags:?} uncopied offsets"));
+            topic.announcements.push(Announcement::of(sys::now(), &lags));
         }
         Ok(())
     }

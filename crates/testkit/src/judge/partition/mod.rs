@@ -20,8 +20,18 @@ use network::Stretch;
 pub struct Announcement {
     /// When.
     pub at: Duration,
-    /// The most offsets that any instance has called uncopied. `None`: one has said that it does not know.
-    pub uncopied: Option<u64>,
+    /// The most offsets that any instance has called uncopied.
+    pub uncopied: u64,
+    /// An instance has said that it does not know. That lifts the bound only if the links left no instance that had to know.
+    pub is_uncertain: bool,
+}
+
+impl Announcement {
+    /// From the lag that each instance shows. `None`: it does not know.
+    pub fn of(at: Duration, lags: &[Option<u64>]) -> Self {
+        let uncopied = lags.iter().flatten().copied().max().unwrap_or(0);
+        Self { at, uncopied, is_uncertain: lags.contains(&None) }
+    }
 }
 
 /// A topic, with only the incidents that the caller has noted.
@@ -169,13 +179,16 @@ impl Rules<'_> {
             else {
                 continue;
             };
+            if announced.is_uncertain && !network::has_steady_instance(announced.at, self.stretches) {
+                continue;
+            }
             let is_lost = |write: &&Write| {
                 write.acknowledged().is_some_and(|at| at + NOTICED_WITHIN + self.day.delay < announced.at)
                     && self.is_lost_at(write, *destroyed)
                     && !self.was_destroyed(write, *destroyed)
             };
-            let lost = self.writes().filter(is_lost).count() as u64;
-            if let Some(uncopied) = announced.uncopied.filter(|uncopied| lost > *uncopied)
+            let (lost, uncopied) = (self.writes().filter(is_lost).count() as u64, announced.uncopied);
+            if lost > uncopied
                 && let Some(write) = writer.writes.iter().find(is_lost)
             {
                 verdict.add(Kind::Unannounced, || {

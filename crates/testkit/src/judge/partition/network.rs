@@ -193,3 +193,13 @@ pub(super) fn has_reason(moved: &Move, stretches: &[Stretch]) -> bool {
     };
     before.iter().rev().take_while(is_recent).any(|stretch| stretch.is_cut_off)
 }
+
+/// Whether one instance has had to serve the same active cluster for [`SERVED_WITHIN`] up to this time. It then knows where the logs end.
+pub(super) fn has_steady_instance(at: Duration, stretches: &[Stretch]) -> bool {
+    let is_recent = |stretch: &&Stretch| stretch.time.start < at && at < stretch.time.end + SERVED_WITHIN;
+    let recent = Vec::from_iter(stretches.iter().filter(is_recent));
+    let serves = |instance: &Site, stretch: &Stretch| {
+        !stretch.is_cut_off && stretch.active == recent[0].active && stretch.serving.contains(instance)
+    };
+    Site::ALL.iter().any(|instance| recent.iter().all(|stretch| serves(instance, stretch)))
+}

@@ -159,12 +159,19 @@ fn the_reason_for_a_failover_is_none_for_the_way_back() {
 #[test]
 fn a_destroyed_cluster_takes_no_more_than_was_announced() {
     // Each writer has 16 records from the cut until 4.5 s before the announcement.
-    for (uncopied, unannounced) in [(Some(48), 0), (Some(47), 3), (None, 0)] {
-        let mut day = day(Mode::Asynchronous, isolated(B));
+    for (isolated_site, lags, unannounced) in [
+        (B, [Some(48), None], 0),
+        (B, [Some(47), None], 3),
+        (B, [None, None], 3),
+        (A, [Some(47), Some(0)], 3),
+        // No majority has reached the active cluster.
+        (A, [Some(47), None], 0),
+    ] {
+        let mut day = day(Mode::Asynchronous, isolated(isolated_site));
         look(&mut day, 30, CUT_AT);
-        day.topics[0].announcements.push(Announcement { at: seconds(30), uncopied });
+        day.topics[0].announcements.push(Announcement::of(seconds(30), &lags));
         network(&mut day).destructions.push(seconds(30));
 
-        assert_eq!(with(&day, Kind::Unannounced).len(), unannounced, "{uncopied:?}");
+        assert_eq!(with(&day, Kind::Unannounced).len(), unannounced, "{isolated_site:?}, {lags:?}");
     }
 }

@@ -138,8 +138,7 @@ impl Play<'_> {
                 let copy = topics.iter().find(|copy| copy["topic"] == name)?;
                 copy["lag_records"].as_u64().filter(|_| copy["verdict"] != "unknown")
             };
-            let lags: Option<Vec<u64>> = reports.iter().map(lag).collect();
-            Announcement { at, uncopied: lags.and_then(|lags| lags.into_iter().max()) }
+            Announcement::of(at, &Vec::from_iter(reports.iter().map(lag)))
         });
     }
 
