@@ -11,6 +11,7 @@ pub(super) const STEADY_LIMIT: Duration = Duration::from_secs(180);
 /// The two drivers of one library.
 #[derive(Debug)]
 pub(super) struct Client {
+    pub(super) library: ClientKind,
     pub(super) name: &'static str,
     pub(super) producer: Driver,
     pub(super) consumer: Driver,
@@ -32,6 +33,7 @@ pub(super) fn start(
     };
     let client = |kind: &ClientKind| {
         Ok(Client {
+            library: *kind,
             name: kind.name(),
             producer: start(*kind, Mode::Produce)?,
             consumer: start(*kind, Mode::Consume)?,

@@ -4,6 +4,7 @@
 //! (replication 3, min ISR 2), and of each client library one producer and one group consumer, all at once.
 //! Three of the five brokers are taken down, later they come back. The clusters live through all runs; topic,
 //! proxy and clients are new for each. What is printed comes from the clients' lines and the clusters' logs only.
+//! The table of promises judges records and errors. The drill adds that each client moves, and that only one cluster acknowledges at a time.
 
 mod bench;
 mod clients;
@@ -11,6 +12,7 @@ mod copies;
 pub mod day;
 mod envoy;
 pub(crate) mod filler;
+mod hangs;
 pub mod list;
 pub mod mesh;
 pub mod mirrormaker;
@@ -32,6 +34,7 @@ mod tcp_switch;
 pub mod traffic;
 mod trial;
 pub mod upgrade;
+mod verdict;
 
 pub use options::{Fault, Options, USAGE, Via};
 pub use readers::ReaderReport;

@@ -15,6 +15,7 @@ cargo xtask drill failover [options]
   --runs N              runs, default 1
   --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka (the default), sarama, kafkajs. With passthrough and envoy
                         the default lacks franz-go: it knows topics by an id that is another one on the other cluster
+  --rate N              records per second of each producer, default 50
   --via WHAT            pointsman (default), passthrough (Pointsman in that mode: brokers advertise its ports), tcp (an ideal
                         TCP switch), envoy (with an aggregator of the quorum; it closes connections to a cluster without one),
                         envoy-open (the same, but it leaves them open, as by default), direct (no proxy)
@@ -96,6 +97,8 @@ pub struct Options {
     pub runs: usize,
     /// The client libraries, all at once.
     pub clients: Vec<ClientKind>,
+    /// Records per second of each producer.
+    pub rate: u32,
     /// The proxy.
     pub via: Via,
     /// The fault.
@@ -133,6 +136,7 @@ impl Default for Options {
         Self {
             runs: 1,
             clients: ClientKind::ALL.to_vec(),
+            rate: 50,
             via: Via::Pointsman,
             fault: Fault::Kill,
             minority: false,
@@ -163,6 +167,9 @@ impl Options {
             match name.as_str() {
                 "--runs" => options.runs = number(name, value()?)?,
                 "--clients" => given = Some(clients(value()?)?),
+                "--rate" => {
+                    options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?;
+                }
                 "--via" => options.via = value()?.parse()?,
                 "--fault" => options.fault = value()?.parse()?,
                 "--minority" => options.minority = true,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bench::{Bench, now_ns};
 use super::clients::{STEADY_LIMIT, partitions_since};
+use super::verdict::until_stop;
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
 use crate::history::{ClientHistory, Side, missing, of_events};
 use crate::log::ClusterLog;
@@ -34,7 +35,7 @@ pub struct ReaderReport {
 }
 
 impl ReaderReport {
-    /// Judges a consumer by what was acknowledged `since`. `logs`: of the primary and of the secondary.
+    /// Measures a consumer by what was acknowledged `since`. `logs`: of the primary and of the secondary.
     pub(super) fn new(
         consumer: &ClientHistory,
         (producers, since): (&[ClientHistory], u64),
@@ -137,13 +138,13 @@ impl Groupless {
         waited.map_err(|e| format!("no steady state: {e}"))
     }
 
-    /// Lets them read what was acknowledged `since`, and ends them. One that does not catch up within `limit` is a result.
+    /// Lets them read what was acknowledged `since`, and returns their names and lines. One that does not catch up within `limit` is a result.
     pub(super) fn finish(
         self,
         producers: &[ClientHistory],
         since: u64,
         limit: Duration,
-    ) -> Vec<ClientHistory> {
+    ) -> Vec<(String, Vec<Event>)> {
         let is_behind = |driver: &Driver| {
             let history = driver.look(|events| of_events(driver.client(), &[], events));
             missing(&history, producers, since) > 0
@@ -151,11 +152,10 @@ impl Groupless {
         let _ = wait_for(limit, || {
             self.0.iter().find(|d| is_behind(d)).map_or(Ok(()), |d| Err(d.client().to_owned()))
         });
-        let history = |driver: Driver| {
-            let name = driver.client().to_owned();
-            of_events(&name, &[], &driver.finish(CLOSE_LIMIT))
-        };
-        self.0.into_iter().map(history).collect()
+        let stopped_at = now_ns();
+        let lines =
+            |driver: Driver| (driver.client().to_owned(), until_stop(driver.finish(CLOSE_LIMIT), stopped_at));
+        self.0.into_iter().map(lines).collect()
     }
 }
 

@@ -9,11 +9,16 @@ use serde::{Deserialize, Serialize};
 
 use super::bench::{Bench, now_ns, write_json};
 use super::clients::{self, Client};
+use super::day::poll;
+use super::hangs::Hangs;
 use super::proxy::Proxy;
 use super::readers::{Commits, Groupless, ReaderReport, locate_retried};
+use super::trial::{Judgement, Trial};
+use super::verdict::{self, Lines, until_stop};
 use super::{Fault, Options, PRIMARY_BROKERS, Via, filler};
 use crate::clients::{DriverSpec, Event, Mode, Reset};
-use crate::history::{ClientHistory, Input, Report, Side, Window, check, missing, of_events};
+use crate::history::{ClientHistory, Input, Report, Side, Window, check, of_events};
+use crate::judge::promises;
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
 use crate::process::wait_for;
@@ -44,12 +49,15 @@ pub struct RunRecord {
     pub recovery_ms: u64,
     /// How long each part of the run took, in milliseconds, to keep a drill of many runs short.
     pub phases: Vec<(String, u64)>,
-    /// The verdict. The windows are the failover, from the fault, and the failback, from the restart: it holds
+    /// The measurements. The windows are the failover, from the fault, and the failback, from the restart: it holds
     /// the recovery of the brokers too, so that the silence is what tells how a client fared.
     pub report: Report,
-    /// With one log: for each consumer, the acknowledged records that it had not got when both clusters were back.
+    /// The findings that the table of promises does not allow.
     #[serde(default)]
-    pub unread: Vec<(String, usize)>,
+    pub faults: Vec<String>,
+    /// Those that it allows.
+    #[serde(default)]
+    pub effects: Vec<String>,
     /// With one log: what each consumer missed or read again, those without a group included.
     #[serde(default)]
     pub readers: Vec<ReaderReport>,
@@ -80,17 +88,18 @@ fn millis(from: u64, to: u64) -> u64 {
 }
 
 pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result<RunRecord, String> {
-    let mut phases = Phases::new();
+    let (mut phases, mut trial) = (Phases::new(), Trial::new(verdict::mode(options)));
     let topic = format!("drill-{number}");
     prepare_fillers(bench, options, number)?;
     make_topics(bench, &topic)?;
     bench.prepare_groups(&topic, options.reset)?;
     phases.end("topics");
     let proxy = Proxy::start(options, bench, number)?;
+    let watched = [&bench.primary, &bench.secondary].map(Hangs::watch);
     let bootstrap = proxy.bootstrap(&bench.place, &bench.primary);
     let clients = clients::start(bench, &bootstrap, &topic, |kind, spec| match spec.mode {
         Mode::Consume => DriverSpec { flush_ms: 2000, settings: options.reset.settings(kind), ..spec },
-        _ => DriverSpec { flush_ms: 2000, ..spec },
+        _ => DriverSpec { flush_ms: 2000, rate: options.rate, ..spec },
     })?;
     let groupless = if options.assign {
         Groupless::start(bench, &bootstrap, &topic, options.reset)?
@@ -109,10 +118,11 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
     if options.one_log {
         commits.push(Commits::read(bench, Side::Primary, &topic)?);
     }
+    let ends = bench.kafka.admin()?.end_offsets(&bench.primary.bootstrap(), &topic)?;
     phases.end("steady");
 
     let victims: Vec<usize> = (0..3).map(|i| (number + i) % PRIMARY_BROKERS).collect();
-    let failed_at = take_down(&mut bench.primary, options, &victims);
+    let failed_at = take_down(&mut bench.primary, options, &victims, &mut trial);
     observe(
         bench,
         options,
@@ -120,6 +130,10 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         &topic,
         Window { start: failed_at, end: u64::MAX, to: Side::Secondary },
     );
+    trial.note_failover(trial.clock.at(failed_at));
+    if verdict::mode(options) == promises::Mode::SwitchPoint {
+        outgrow(bench, &topic, &ends, options.observe);
+    }
     if options.goals {
         // Java first commits 5 s after it has joined. Only committed records can be judged at the failback.
         Commits::wait(bench, Side::Secondary, &topic, PARTITIONS);
@@ -134,6 +148,7 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
 
     bring_back(&mut bench.primary, options, &victims)?;
     let recovered_at = phases.end("recovery");
+    trial.note_return(trial.clock.at(restarted_at), true);
     observe(
         bench,
         options,
@@ -142,17 +157,20 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         Window { start: recovered_at, end: u64::MAX, to: Side::Primary },
     );
     let ended_at = phases.end("failback");
+    trial.note(promises::Event::Switch, trial.clock.at(restarted_at));
 
     let catch_up = if options.via.is_pointsman() { MUST_CATCH_UP } else { MAY_CATCH_UP };
-    let mut histories = finish(clients, if options.one_log { steady_at } else { recovered_at }, catch_up);
-    let unread =
-        |consumer: &ClientHistory| (consumer.client.clone(), missing(consumer, &histories, steady_at));
-    let unread = histories.iter().filter(|_| options.one_log).map(unread).collect();
-    for history in &mut histories {
-        // What a client gives up because it was told to stop is no error of an application.
-        history.errors.retain(|error| error.at < ended_at);
+    let lines = finish(clients, if options.one_log { steady_at } else { recovered_at }, catch_up);
+    verdict::add_clients(&mut trial, options, &lines, steady_at);
+    let mut histories = Vec::from_iter(lines.iter().map(Lines::history));
+    let mut assigned = Vec::new();
+    for (name, events) in groupless.finish(&histories, steady_at, catch_up) {
+        trial.add_consumer(&name, &events);
+        assigned.push(of_events(&name, &[], &events));
     }
-    let groupless = groupless.finish(&histories, steady_at, catch_up);
+    let [mut hangs, on_secondary] = watched.map(Hangs::finish);
+    hangs.retain(|hang| !(failed_at..recovered_at).contains(&hang.start));
+    hangs.extend(on_secondary.into_iter().filter(|hang| hang.end > failed_at));
     drop(proxy);
     phases.end("finish");
     bench.primary.wait_in_sync(&topic, SYNC_LIMIT)?;
@@ -165,15 +183,16 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
     if options.one_log {
         locate_retried(&mut histories, &logs, restarted_at);
         let reader = |consumer| ReaderReport::new(consumer, (&histories, steady_at), &commits, &logs);
-        readers.extend(histories.iter().chain(&groupless).map(reader));
+        readers.extend(histories.iter().chain(&assigned).map(reader));
     }
-    let report = judge(&logs, &histories, &windows);
-    histories.extend(groupless);
+    let report = measure(&logs, &histories, &windows);
+    let Judgement { faults, effects, .. } = verdict::judge(trial, options, &logs, &hangs);
+    histories.extend(assigned);
     write_events(bench, number, &windows, &histories)?;
     delete_topics(bench, &topic)?;
     phases.end("verdict");
     let recovery_ms = millis(restarted_at, recovered_at);
-    Ok(RunRecord { run: number, victims, recovery_ms, phases: phases.done, report, unread, readers })
+    Ok(RunRecord { run: number, victims, recovery_ms, phases: phases.done, report, faults, effects, readers })
 }
 
 /// The filler topics live through all runs.
@@ -202,7 +221,7 @@ fn delete_topics(bench: &Bench, topic: &str) -> Result<(), String> {
 }
 
 /// Takes the victims down and returns when the quorum was lost.
-fn take_down(primary: &mut Cluster, options: &Options, victims: &[usize]) -> u64 {
+fn take_down(primary: &mut Cluster, options: &Options, victims: &[usize], trial: &mut Trial) -> u64 {
     let strike = |primary: &mut Cluster, some: &[usize]| {
         let at = now_ns();
         match options.fault {
@@ -212,11 +231,22 @@ fn take_down(primary: &mut Cluster, options: &Options, victims: &[usize]) -> u64
         at
     };
     if options.minority {
-        strike(primary, &victims[..2]);
+        let since = strike(primary, &victims[..2]);
         sleep(MINORITY);
+        trial.note(promises::Event::Connections, trial.clock.at(since));
         return strike(primary, &victims[2..]);
     }
     strike(primary, victims)
+}
+
+/// Waits until no log is shorter on the secondary than the primary's `ends`. Otherwise the failback meets the known fault
+/// `switch-points-fail-over-and-back`, and a member reads old records at its position from the secondary.
+fn outgrow(bench: &Bench, topic: &str, ends: &[u64], limit: Duration) {
+    // Producers that have not moved are a result.
+    let _ = poll(limit, || {
+        let now = bench.kafka.admin()?.end_offsets(&bench.secondary.bootstrap(), topic)?;
+        now.iter().zip(ends).all(|(now, end)| now >= end).then_some(()).ok_or_else(String::new)
+    });
 }
 
 fn bring_back(primary: &mut Cluster, options: &Options, victims: &[usize]) -> Result<(), String> {
@@ -279,7 +309,8 @@ fn distinct(events: &[Event], partition: impl Fn(&Event) -> Option<u32>) -> usiz
 }
 
 /// Stops the producers, lets the consumers catch up, and collects what everybody saw.
-fn finish(mut clients: Vec<Client>, since: u64, catch_up: Duration) -> Vec<ClientHistory> {
+fn finish(mut clients: Vec<Client>, since: u64, catch_up: Duration) -> Vec<Lines> {
+    let stopped_at = now_ns();
     for client in &mut clients {
         client.producer.stop();
     }
@@ -293,11 +324,12 @@ fn finish(mut clients: Vec<Client>, since: u64, catch_up: Duration) -> Vec<Clien
     }
     let deadline = Instant::now() + CLOSE_LIMIT;
     let left = || deadline.saturating_duration_since(Instant::now());
-    let history = |client: Client| {
-        let (produced, consumed) = (client.producer.finish(left()), client.consumer.finish(left()));
-        of_events(client.name, &produced, &consumed)
+    let lines = |client: Client| Lines {
+        library: client.library,
+        produced: until_stop(client.producer.finish(left()), stopped_at),
+        consumed: until_stop(client.consumer.finish(left()), stopped_at),
     };
-    clients.into_iter().map(history).collect()
+    clients.into_iter().map(lines).collect()
 }
 
 fn caught_up(clients: &[Client], since: u64) -> Result<(), String> {
@@ -331,7 +363,7 @@ fn read_logs(bench: &Bench, topic: &str) -> Result<[ClusterLog; 2], String> {
     Ok([read(&bench.primary)?, read(&bench.secondary)?])
 }
 
-fn judge([primary, secondary]: &[ClusterLog; 2], clients: &[ClientHistory], windows: &[Window]) -> Report {
+fn measure([primary, secondary]: &[ClusterLog; 2], clients: &[ClientHistory], windows: &[Window]) -> Report {
     check(&Input { partitions: PARTITIONS, clients, primary, secondary, windows })
 }
 

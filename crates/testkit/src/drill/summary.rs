@@ -95,8 +95,6 @@ pub struct ClientSummary {
     pub consumed_again: usize,
     /// Errors given to the application, all runs.
     pub app_errors: usize,
-    /// With one log: acknowledged records that its consumer never got, all runs.
-    pub unread: usize,
     /// The move to the secondary.
     pub failover: MoveSummary,
     /// The move back.
@@ -104,7 +102,7 @@ pub struct ClientSummary {
 }
 
 impl ClientSummary {
-    fn of(reports: &[&ClientReport], unread: usize) -> Self {
+    fn of(reports: &[&ClientReport]) -> Self {
         let sum = |of: fn(&ClientReport) -> usize| reports.iter().map(|r| of(r)).sum();
         let windows =
             |i: usize| -> Vec<&WindowReport> { reports.iter().filter_map(|r| r.windows.get(i)).collect() };
@@ -116,7 +114,6 @@ impl ClientSummary {
             duplicated_within: sum(|r| r.duplicated_within),
             consumed_again: sum(|r| r.consumed_again),
             app_errors: sum(|r| r.app_errors),
-            unread,
             failover: MoveSummary::of(&windows(0)),
             failback: MoveSummary::of(&windows(1)),
         }
@@ -145,6 +142,9 @@ pub struct Summary {
     /// With one log: one entry per consumer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub readers: Vec<ReaderReport>,
+    /// The findings that the table of promises does not allow, each with its run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<String>,
 }
 
 impl Summary {
@@ -154,8 +154,7 @@ impl Summary {
         let reports = |client: usize| -> Vec<&ClientReport> {
             runs.iter().filter_map(|r| r.report.clients.get(client)).collect()
         };
-        let unread =
-            |client: usize| runs.iter().filter_map(|r| r.unread.get(client)).map(|(_, count)| count).sum();
+        let faults = runs.iter().flat_map(|r| r.faults.iter().map(|fault| format!("run {}: {fault}", r.run)));
         let reader = |at: usize| {
             runs.iter().filter_map(|r| r.readers.get(at)).fold(ReaderReport::default(), ReaderReport::plus)
         };
@@ -165,29 +164,24 @@ impl Summary {
             fault: options.fault,
             runs: runs.len(),
             switched_early: runs.iter().filter(|r| r.report.switched_early > 0).count(),
-            clients: (0..clients).map(|c| ClientSummary::of(&reports(c), unread(c))).collect(),
+            clients: (0..clients).map(|c| ClientSummary::of(&reports(c))).collect(),
             partitions: options.partitions,
             readers: (0..runs.first().map_or(0, |r| r.readers.len())).map(reader).collect(),
+            faults: faults.collect(),
         }
     }
 
-    /// What no proxy may do, and what Pointsman must do besides.
+    /// The faults by the table of promises, moves that no proxy may make, and those that Pointsman must make.
     pub fn verdict(&self, options: &Options) -> Result<(), String> {
-        let mut broken = Vec::new();
+        let mut broken = self.faults.clone();
         if self.switched_early > 0 {
             broken.push(format!("{} runs switched before the quorum was lost", self.switched_early));
         }
         for client in &self.clients {
-            if client.lost > 0 {
-                broken.push(format!("{}: {} acknowledged records lost", client.client, client.lost));
-            }
             let moves = ClientKind::from_str(&client.client).is_ok_and(|kind| options.via.moves(kind));
             if options.via.is_pointsman() && moves {
-                broken.extend(broken_promises(client));
+                broken.extend(faults_of_moves(client));
             }
-        }
-        for reader in self.readers.iter().filter(|reader| reader.committed.is_none() && reader.unread > 0) {
-            broken.push(format!("{}: {} acknowledged records not consumed", reader.consumer, reader.unread));
         }
         if options.goals {
             broken.extend(self.missed_goals());
@@ -220,11 +214,8 @@ impl Summary {
     }
 }
 
-fn broken_promises(client: &ClientSummary) -> Vec<String> {
+fn faults_of_moves(client: &ClientSummary) -> Vec<String> {
     let mut broken = Vec::new();
-    if client.unread > 0 {
-        broken.push(format!("{}: {} acknowledged records not consumed", client.client, client.unread));
-    }
     for (name, moved) in [("failover", &client.failover), ("failback", &client.failback)] {
         if moved.every_partition.worst.is_none() {
             broken.push(format!("{}: no {name} of every partition", client.client));
@@ -253,12 +244,12 @@ mod tests {
     }
 
     fn summary_of(change: impl Fn(&mut ClientReport), options: &Options) -> Result<(), String> {
-        with_readers(change, Vec::new(), options)
+        with_run(change, |_| (), options)
     }
 
-    fn with_readers(
+    fn with_run(
         change: impl Fn(&mut ClientReport),
-        readers: Vec<ReaderReport>,
+        change_run: impl Fn(&mut RunRecord),
         options: &Options,
     ) -> Result<(), String> {
         let window =
@@ -270,15 +261,17 @@ mod tests {
         };
         change(&mut client);
         let report = Report { clients: vec![client], switched_early: 0 };
-        let run = RunRecord {
+        let mut run = RunRecord {
             run: 0,
             victims: vec![],
             recovery_ms: 0,
             phases: vec![],
             report,
-            unread: vec![],
-            readers,
+            faults: vec![],
+            effects: vec![],
+            readers: vec![],
         };
+        change_run(&mut run);
         Summary::of(options, &[run]).verdict(options)
     }
 
@@ -286,8 +279,7 @@ mod tests {
     fn a_broken_promise_fails_the_drill() {
         let pointsman = Options::default();
         assert_eq!(summary_of(|_| (), &pointsman), Ok(()));
-        let breaks: [fn(&mut ClientReport); 3] = [
-            |client| client.lost = 1,
+        let breaks: [fn(&mut ClientReport); 2] = [
             |client| client.windows[0].every_partition = None,
             |client| client.windows[1].order_violations_fleet = 1,
         ];
@@ -309,19 +301,19 @@ mod tests {
         let goals = Options { one_log: true, goals: true, ..Options::default() };
         let slow = "java: failover of every partition in 0.70 / 0.70 s, the goal is 0.45 / 1.50";
         assert_eq!(summary_of(|_| (), &goals), Err(slow.to_owned()));
-        let is_met = |unread, committed, committed_again| {
-            let reader =
-                ReaderReport { unread, again: 9, committed, committed_again, ..ReaderReport::default() };
-            with_readers(|client| client.windows[0].every_partition = Some(450), vec![reader], &goals).is_ok()
+        let is_met = |committed, committed_again| {
+            let reader = ReaderReport { again: 9, committed, committed_again, ..ReaderReport::default() };
+            let add_reader = |run: &mut RunRecord| run.readers.push(reader.clone());
+            with_run(|client| client.windows[0].every_partition = Some(450), add_reader, &goals).is_ok()
         };
-        assert!(is_met(0, Some(5), 0) && is_met(0, None, 0));
-        assert_eq!([is_met(0, Some(5), 1), is_met(0, Some(0), 0), is_met(1, None, 0)], [false; 3]);
+        assert!(is_met(Some(5), 0) && is_met(None, 0));
+        assert_eq!([is_met(Some(5), 1), is_met(Some(0), 0)], [false; 2]);
     }
 
     #[test]
     fn other_proxies_may_never_move_a_client_but_may_lose_nothing() {
         let tcp = Options { via: Via::Tcp, ..Options::default() };
         assert_eq!(summary_of(|client| client.windows[0].every_partition = None, &tcp), Ok(()));
-        assert!(summary_of(|client| client.lost = 1, &tcp).is_err());
+        assert_eq!(with_run(|_| (), |run| run.faults.push("lost".into()), &tcp), Err("run 0: lost".into()));
     }
 }

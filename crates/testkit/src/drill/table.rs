@@ -57,6 +57,10 @@ pub(super) fn of_run(record: &RunRecord) -> String {
         );
     }
     readers(&mut text, &record.readers);
+    for (title, findings) in [("allowed effects", &record.effects), ("broken promises", &record.faults)] {
+        let list = if findings.is_empty() { "none".to_owned() } else { findings.join("; ") };
+        let _ = writeln!(text, "\n{title}: {list}");
+    }
     text
 }
 

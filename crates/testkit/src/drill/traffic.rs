@@ -1,6 +1,7 @@
 //! The drill of traffic governance: real client libraries under limits, circuit breakers, near reads and advice, on real brokers.
 //!
-//! Each part has its own Pointsman, and adds its rows to one table when it ends. Rates, errors and pauses come from the clients' own events.
+//! Each part has its own Pointsman, and adds its rows to one table when it ends. Rates and pauses come from the clients' own events,
+//! and the table of promises judges their records and errors. A limit or a breaker is no event of that table, so it excuses nothing.
 
 mod advice;
 mod breakers;

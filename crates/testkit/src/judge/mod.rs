@@ -186,6 +186,8 @@ pub struct Reader {
     pub started: Duration,
     /// Whether it needs only the records that were written after its first read. Not for tables.
     pub starts_at_end: bool,
+    /// For such a reader: when it had read of every partition, if that is known. It then needs all records from this time on.
+    pub positioned_at: Option<Duration>,
     /// How much of the topic it reads.
     pub extent: Extent,
     /// The number of partitions when it started. Libraries take minutes to notice further ones.

@@ -244,12 +244,8 @@ impl<'a> Replay<'a> {
     fn check_log(&mut self, writer: &Writer) {
         let (read, unread): (Vec<&Write>, Vec<&Write>) = writer.writes.iter().partition(|w| self.has(w));
         let begun: HashSet<u64> = read.iter().filter_map(|write| write.transaction).collect();
-        let since = self
-            .reader
-            .reads
-            .first()
-            .filter(|_| self.reader.starts_at_end)
-            .map(|first| first.at + self.evidence.day.delay);
+        let after_first = self.reader.reads.first().map(|first| first.at + self.evidence.day.delay);
+        let since = self.reader.positioned_at.or(after_first).filter(|_| self.reader.starts_at_end);
         let is_needed =
             |write: &&Write| write.partition < self.reader.partitions && write.acknowledged() >= since;
         for write in unread.into_iter().filter(is_needed) {

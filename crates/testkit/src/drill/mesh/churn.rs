@@ -3,10 +3,13 @@
 use std::{collections::HashSet, fs, ops::Range, path::PathBuf, thread, time::Duration};
 
 use super::super::bench::now_ns;
+use super::super::trial::{Judgement, Trial, consumed, errors};
 use super::groups::{Kind, Ownership, Protocol};
-use super::stage::{CLUSTERS, PARTITIONS, STANDBY, Stage, TOPICS, acknowledged, consumed, errors, unread};
+use super::stage::{CLUSTERS, PARTITIONS, STANDBY, Stage, TOPICS, acknowledged};
 use super::{LIMIT, Options, print};
-use crate::clients::{ClientKind, Driver, Mode, install};
+use crate::clients::{ClientKind, Driver, Event, Mode, install};
+use crate::judge::{self, promises};
+use crate::log::ClusterLog;
 use crate::process::wait_for;
 
 /// A group is stable after so long without a change: two heartbeats of a classic member.
@@ -14,6 +17,11 @@ const STABLE_NS: u64 = 6_000_000_000;
 
 /// Gaps between acknowledgements are compared over this time, with and without a failover. Groups rejoin within it.
 const GAP_WINDOW: Duration = Duration::from_secs(8);
+
+/// The rows allow errors too, which this drill refuses.
+const ACCEPTED: &[judge::Kind] = &[judge::Kind::Stranded, judge::Kind::Repeated];
+/// The chain that coordinates the groups.
+const HOME: usize = 0;
 
 struct Run {
     /// By topic.
@@ -25,34 +33,43 @@ struct Run {
     failing: usize,
 }
 
-/// Returns the promises that did not hold.
-pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, String> {
-    let run = Run::start(stage, options)?;
+/// Returns the promises that did not hold. `trials`: those of the topics.
+pub(super) fn run(stage: &mut Stage, options: &Options, trials: &mut [Trial]) -> Result<Vec<String>, String> {
+    let mut run = Run::start(stage, options)?;
     run.wait_read(&run.acknowledged_after_load()?.concat())?;
-    run.churn(options.lasting / 2)?;
+    run.churn(options.lasting / 2, trials)?;
     run.wait_read(&run.acknowledged_after_load()?.concat())?;
 
     eprintln!("killing {}", CLUSTERS[options.failing]);
     let killed = now_ns();
     stage.clusters[options.failing].kill(&(0..options.brokers).collect::<Vec<_>>());
-    let dead = now_ns();
+    run.note_kill(killed, trials);
     let after_kill = killed..idle().end;
-    run.wait_read(&run.readable(stage, dead)?.0)?;
+    run.acknowledged_after_load()?;
+    run.wait_read(&run.readable(stage)?)?;
     run.wait_stable()?;
     let failover = killed..now_ns();
     let calm = idle();
 
-    run.churn(options.lasting / 2)?;
-    let (readable, on_killed) = run.readable(stage, dead)?;
-    // The table counts what is missing.
-    let _ = run.wait_read(&readable);
+    run.churn(options.lasting / 2, trials)?;
+    run.acknowledged_after_load()?;
+    run.stop_producers()?;
+    // The verdict names what stays missing.
+    let _ = run.wait_read(&run.readable(stage)?);
+    let judgements = run.judge(stage, trials)?;
     print(
         "| group | restarts | acknowledged | skipped | stranded | duplicates | two owners | other chains' partitions released | errors |",
     )?;
     print(&format!("|{}", " --- |".repeat(9)))?;
-    let mut faults: Vec<String> = run.producers.iter().flat_map(|producer| producer.look(errors)).collect();
+    let mut faults = Vec::new();
+    for ((topic, _), judgement) in TOPICS.iter().zip(&judgements) {
+        faults.extend(judgement.faults.iter().map(|fault| format!("{topic}: {fault}")));
+    }
+    let records = trials.iter().map(Trial::acknowledged).sum();
     for (kind, group) in &run.groups {
-        faults.extend(run.judge(kind, group, [&readable, &on_killed], &failover)?);
+        let [skipped, stranded] = [judge::Kind::Unconsumed, judge::Kind::Stranded]
+            .map(|found| judgements.iter().map(|of| of.count(&format!("group {}", kind.name), found)).sum());
+        faults.extend(run.check_owners(kind, group, [records, skipped, stranded], &failover)?);
     }
     let windows = [after_kill, calm];
     let [during, without] = windows.each_ref().map(|time| longest_gap_ms(run.other_producers(), time));
@@ -104,29 +121,26 @@ impl Run {
         self.producers.iter().map(values).collect()
     }
 
-    /// The acknowledged values that groups can read, and those that the cluster took before it was `dead`.
-    fn readable(&self, stage: &Stage, dead: u64) -> Result<(Vec<String>, Vec<String>), String> {
-        // A response may reach its application a little later.
-        const IN_FLIGHT_NS: u64 = 2_000_000_000;
-        self.acknowledged_after_load()?;
-        let (mut readable, mut on_killed) = (Vec::new(), Vec::new());
+    /// The values that groups can read after the failover. It is for waiting, and no verdict.
+    fn readable(&self, stage: &Stage) -> Result<Vec<String>, String> {
+        let mut values = Vec::new();
         for ((topic, chain), producer) in TOPICS.iter().zip(&self.producers) {
-            let acks = acknowledged(producer);
-            let standby = (*chain == self.failing).then(|| stage.log(STANDBY, topic)).transpose()?;
-            for (at, value) in acks {
-                let is_on_killed =
-                    at < dead + IN_FLIGHT_NS && standby.as_ref().is_some_and(|log| !log.contains(&value));
-                if is_on_killed { &mut on_killed } else { &mut readable }.push(value);
+            if *chain == self.failing {
+                values.extend(stage.log(STANDBY, topic)?.into_iter().map(|record| record.value));
+            } else {
+                values.extend(acknowledged(producer).into_iter().map(|(_, value)| value));
             }
         }
-        Ok((readable, on_killed))
+        Ok(values)
     }
 
     fn wait_read(&self, values: &[String]) -> Result<(), String> {
-        self.wait_all(|group| match &group.look(|events| unread(events, values))[..] {
-            [] => Ok(()),
-            missing => Err(format!("{} records are unread, first {}", missing.len(), missing[0])),
-        })
+        let check = |events: &[Event]| {
+            let read: HashSet<&str> = consumed(events).into_iter().collect();
+            let unread = values.iter().find(|value| !read.contains(value.as_str()));
+            unread.map_or(Ok(()), |value| Err(format!("{value} is unread")))
+        };
+        self.wait_all(|group| group.look(check))
     }
 
     fn wait_stable(&self) -> Result<(), String> {
@@ -150,27 +164,71 @@ impl Run {
         })
     }
 
-    fn churn(&self, lasting: Duration) -> Result<(), String> {
+    fn churn(&self, lasting: Duration, trials: &mut [Trial]) -> Result<(), String> {
         eprintln!("members join and leave for {lasting:?}");
+        let begun = now_ns();
         let failed = |e| format!("{}: {e}", self.churn_file.display());
         fs::write(&self.churn_file, "").map_err(failed)?;
         thread::sleep(lasting);
         fs::remove_file(&self.churn_file).map_err(failed)?;
-        self.wait_stable()
+        self.wait_stable()?;
+        trials.iter_mut().for_each(|trial| trial.note(promises::Event::Rebalance, trial.clock.at(begun)));
+        Ok(())
     }
 
-    /// Prints the row of a group, and returns its faults.
-    fn judge(
+    /// The event ends when the cluster is dead. So no later acknowledgement counts as one of its own.
+    fn note_kill(&self, killed: u64, trials: &mut [Trial]) {
+        for ((_, chain), trial) in TOPICS.iter().zip(trials) {
+            if *chain == self.failing {
+                trial.note_failover(trial.clock.at(killed));
+            } else if self.failing == HOME {
+                trial.note(promises::Event::HomeChain, trial.clock.at(killed));
+            }
+        }
+    }
+
+    fn stop_producers(&mut self) -> Result<(), String> {
+        self.producers.iter_mut().for_each(Driver::stop);
+        let is_done = |events: &[Event]| events.iter().any(|event| matches!(event, Event::Done { .. }));
+        self.producers.iter().try_for_each(|producer| producer.wait(LIMIT, is_done))
+    }
+
+    /// The verdict of the table of promises on each topic.
+    fn judge(&self, stage: &Stage, trials: &mut [Trial]) -> Result<Vec<Judgement>, String> {
+        for (index, (trial, producer)) in trials.iter_mut().zip(&self.producers).enumerate() {
+            producer.look(|events| trial.add_producer(producer.client(), true, events));
+            for (kind, group) in &self.groups {
+                let mut events = group.look(<[Event]>::to_vec);
+                events.retain(|event| topic_of(event) == index);
+                trial.add_group(kind.name, &events);
+            }
+            let (topic, chain) = TOPICS[index];
+            if chain == self.failing {
+                let standby = ClusterLog::from_iter(stage.log(STANDBY, topic)?);
+                trial.note_last_cluster(&standby);
+                trial.note_second_cluster(&standby);
+            }
+            for ((kind, _), reader) in self.groups.iter().zip(&mut trial.topic.readers) {
+                if kind.protocol == Protocol::Share {
+                    // Its members read one partition side by side, so it has no order.
+                    reader.reads.sort_by_key(|read| (read.epoch, read.offset));
+                }
+            }
+        }
+        Ok(trials.iter().map(|trial| trial.judge(ACCEPTED)).collect())
+    }
+
+    /// Prints the row of a group, and returns the faults of its assignments.
+    fn check_owners(
         &self,
         kind: &Kind,
         group: &Driver,
-        [readable, on_killed]: [&[String]; 2],
+        [records, skipped, stranded]: [usize; 3],
         failover: &Range<u64>,
     ) -> Result<Vec<String>, String> {
         let events = group.look(<[_]>::to_vec);
-        let (ownership, errors) = (Ownership::of(&events), errors(&events));
-        let [skipped, stranded] = [readable, on_killed].map(|values| unread(&events, values));
-        let duplicates = consumed(&events).count() - consumed(&events).collect::<HashSet<_>>().len();
+        let (ownership, values) = (Ownership::of(&events), consumed(&events));
+        let duplicates = values.len() - values.iter().collect::<HashSet<_>>().len();
         let chain = |partition: &str| {
             TOPICS.iter().find(|(topic, _)| partition.starts_with(topic)).map(|(_, chain)| *chain)
         };
@@ -181,30 +239,28 @@ impl Run {
         let mut released: Vec<String> = released.map(|(_, partition)| partition.clone()).collect();
         let counts = [
             ownership.restarts,
-            readable.len() + on_killed.len(),
-            skipped.len(),
-            stranded.len(),
+            records,
+            skipped,
+            stranded,
             duplicates,
             ownership.overlaps.len(),
             released.len(),
-            errors.len(),
+            errors(&events).len(),
         ];
         print(&format!("| {} | {} |", kind.name, counts.map(|count| count.to_string()).join(" | ")))?;
         let mut overlaps = ownership.overlaps;
         if matches!(kind.protocol, Protocol::Classic(_)) {
             // All members rejoin. A new coordinator does not wait for those that have not noticed yet, as without a mesh.
             released.clear();
-            overlaps.retain(|(at, _)| self.failing != 0 || !failover.contains(at));
+            overlaps.retain(|(at, _)| self.failing != HOME || !failover.contains(at));
         }
         let faults = [
-            ("records skipped", skipped),
             ("partitions with two owners", overlaps.into_iter().map(|(_, partition)| partition).collect()),
             ("partitions of other chains released in the failover", released),
             (
                 "partitions without a route assigned",
                 ownership.owners.into_keys().filter(|p| chain(p).is_none()).collect(),
             ),
-            ("application errors", errors),
         ];
         let words = |(what, all): &(&str, Vec<String>)| {
             Some(format!("{}: {} {what}, first {}", kind.name, all.len(), all.first()?))
@@ -217,6 +273,13 @@ impl Run {
         let others = TOPICS.iter().zip(&self.producers).filter(|((_, chain), _)| *chain != self.failing);
         others.map(|(_, producer)| producer)
     }
+}
+
+/// The index of a record's topic, which ends the name of its producer. Errors, and records of no such producer, count for the first.
+fn topic_of(event: &Event) -> usize {
+    let Event::Rec { v, .. } = event else { return 0 };
+    let producer = v.rsplit_once('-').map_or("", |(producer, _)| producer);
+    TOPICS.iter().position(|(topic, _)| producer.ends_with(topic)).unwrap_or(0)
 }
 
 fn longest_gap_ms<'a>(producers: impl IntoIterator<Item = &'a Driver>, time: &Range<u64>) -> u64 {

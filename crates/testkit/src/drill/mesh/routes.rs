@@ -1,18 +1,23 @@
 //! Each client library produces to and consumes every topic, and the logs of the clusters show where its records went.
 
-use super::stage::{CLUSTERS, PARTITIONS, Stage, TOPICS, UNROUTED, acknowledged, errors, unread};
+use super::super::trial::{EXACT, Trial, consumed, is_idempotent};
+use super::stage::{CLUSTERS, PARTITIONS, Stage, TOPICS, UNROUTED, acknowledged};
 use super::{LIMIT, print};
 use crate::clients::{ClientKind, Event, Mode, install};
 
-/// Returns the promises that did not hold.
-pub(super) fn run(stage: &Stage, clients: &[ClientKind]) -> Result<Vec<String>, String> {
+/// Returns the promises that did not hold. The trial of each topic gets its producers, whose records later consumers read too.
+pub(super) fn run(
+    stage: &Stage,
+    clients: &[ClientKind],
+    trials: &mut [Trial],
+) -> Result<Vec<String>, String> {
     let mut faults = Vec::new();
     let listed = stage.kafka.admin()?.list_topics(&stage.place.bootstrap())?;
     if listed != TOPICS.map(|(topic, _)| topic) {
         faults.push(format!("the mesh lists the topics {listed:?}"));
     }
     for client in clients {
-        match of_client(stage, *client) {
+        match of_client(stage, *client, trials) {
             Ok(records) => print(&format!(
                 "{}: {records} records of 5 topics are on their clusters, and were read",
                 client.name()
@@ -33,25 +38,25 @@ pub(super) fn run(stage: &Stage, clients: &[ClientKind]) -> Result<Vec<String>, 
     Ok(faults)
 }
 
-fn of_client(stage: &Stage, client: ClientKind) -> Result<usize, String> {
+fn of_client(stage: &Stage, client: ClientKind, trials: &mut [Trial]) -> Result<usize, String> {
     let program = install(client)?;
     let start = |mode, topic| stage.driver(&program, mode, client.name(), topic);
     let (unrouted, mut records) = (start(Mode::Produce, UNROUTED)?, 0);
-    for (topic, cluster) in TOPICS {
+    for ((topic, cluster), trial) in TOPICS.into_iter().zip(trials) {
         let (producer, consumer) = (start(Mode::Produce, topic)?, start(Mode::Consume, topic)?);
-        producer.wait(LIMIT, |events| {
+        let has_written = producer.wait(LIMIT, |events| {
             events.iter().filter(|e| matches!(e, Event::Ack { .. })).count() >= PARTITIONS as usize
-        })?;
-        let values: Vec<String> = acknowledged(&producer).into_iter().map(|(_, value)| value).collect();
-        consumer.wait(LIMIT, |events| unread(events, &values).is_empty())?;
-        let log = stage.log(cluster, topic)?;
-        if let Some(value) = values.iter().find(|value| !log.contains(*value)) {
-            return Err(format!("{value} is not on {}", CLUSTERS[cluster]));
-        }
-        if let Some(error) = producer.look(errors).pop().or(consumer.look(errors).pop()) {
-            return Err(format!("{topic}: {error}"));
-        }
-        records += values.len();
+        });
+        let before = trial.acknowledged();
+        trial.add_producer(consumer.client(), is_idempotent(client), &producer.finish(LIMIT));
+        has_written?;
+        // The verdict names what stays missing.
+        let _ = consumer.wait(LIMIT, |events| trial.check_read(&consumed(events)).is_ok());
+        let mut own = trial.clone();
+        own.add_group(consumer.client(), &consumer.look(<[Event]>::to_vec));
+        own.add_log(&format!("the log on {}", CLUSTERS[cluster]), stage.log(cluster, topic)?);
+        own.judge(EXACT).into_result().map_err(|faults| format!("{topic}: {faults}"))?;
+        records += trial.acknowledged() - before;
     }
     if acknowledged(&unrouted).is_empty() {
         Ok(records)

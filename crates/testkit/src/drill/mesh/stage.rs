@@ -1,10 +1,9 @@
 //! Three clusters and a standby behind one Pointsman. Every cluster has every topic, so a record that takes a wrong route is written, and found.
 
-use std::collections::HashSet;
-
 use super::Options;
 use crate::clients::{Driver, DriverSpec, Event, Mode, Program};
 use crate::kafka::{Cluster, ClusterSpec, Kafka};
+use crate::log::LogRecord;
 use crate::pointsman::{Place, Pointsman};
 
 pub(super) const CLUSTERS: [&str; 4] = ["c1", "c2", "c3", "standby"];
@@ -86,10 +85,9 @@ impl Stage {
         Driver::start(program, &DriverSpec { rate: self.rate, partitions: PARTITIONS, ..spec })
     }
 
-    /// The values in a topic, read from the cluster itself.
-    pub(super) fn log(&self, cluster: usize, topic: &str) -> Result<HashSet<String>, String> {
-        let records = self.kafka.admin()?.read_topic(&self.clusters[cluster].bootstrap(), topic)?;
-        Ok(records.into_iter().map(|record| record.value).collect())
+    /// The records of a topic, read from the cluster itself.
+    pub(super) fn log(&self, cluster: usize, topic: &str) -> Result<Vec<LogRecord>, String> {
+        self.kafka.admin()?.read_topic(&self.clusters[cluster].bootstrap(), topic)
     }
 }
 
@@ -100,21 +98,4 @@ pub(super) fn acknowledged(producer: &Driver) -> Vec<(u64, String)> {
         _ => None,
     };
     producer.look(|events| events.iter().filter_map(ack).collect())
-}
-
-pub(super) fn consumed(events: &[Event]) -> impl Iterator<Item = &str> {
-    events.iter().filter_map(|event| if let Event::Rec { v, .. } = event { Some(&**v) } else { None })
-}
-
-/// Those of the values that a consumer has not read.
-pub(super) fn unread(events: &[Event], values: &[String]) -> Vec<String> {
-    let read: HashSet<&str> = consumed(events).collect();
-    values.iter().filter(|value| !read.contains(value.as_str())).cloned().collect()
-}
-
-pub(super) fn errors(events: &[Event]) -> Vec<String> {
-    events
-        .iter()
-        .filter_map(|event| if let Event::Err { msg, .. } = event { Some(msg.clone()) } else { None })
-        .collect()
 }

@@ -230,7 +230,7 @@ impl Round {
 
 /// Groups are owed each record of the secondary, also one whose acknowledgement never came.
 fn note_secondary(trial: &mut Trial, log: &ClusterLog) {
-    trial.topic.on_last_cluster = Some(log.values().map(str::to_owned).collect());
+    trial.note_last_cluster(log);
     let writes = trial.topic.writers.iter_mut().flat_map(|writer| &mut writer.writes);
     for write in writes.filter(|write| write.outcome == judge::Outcome::Unknown && log.copies(&write.id) > 0)
     {

@@ -7,18 +7,15 @@ use super::{
     DEADLINE, LIBRARIES, WARM_UP,
     events::{Records, errors, flush, now, window},
     side_by_side,
-    stage::{Proxy, Stage, settings, spec},
+    stage::{Proxy, Stage, settings, spec, trial},
     table::Figure,
 };
 use crate::{
-    clients::{ClientKind, Driver, DriverSpec, Event, Mode},
+    clients::{ClientKind, Driver, DriverSpec, Mode},
+    drill::trial::{EXACT, Trial, is_idempotent},
     process::wait_for,
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    thread,
-    time::Duration,
-};
+use std::{thread, time::Duration};
 
 /// Records per second for each topic.
 const RATE: u32 = 25;
@@ -83,11 +80,12 @@ impl<'a> Run<'a> {
     }
 
     fn play(&mut self) -> Result<(), String> {
+        let trial = trial();
         self.hold(Mode::Produce)?;
         self.hold(Mode::Consume)?;
         self.slow()?;
         flush(&mut self.producer)?;
-        self.compare_records();
+        self.judge(trial);
         self.compare_usage()?;
         self.refuse()
     }
@@ -174,24 +172,18 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Compares what was acknowledged with what was read.
-    fn compare_records(&mut self) {
-        // What does not come is counted as lost.
+    /// Judges the records of the first topic, and all errors so far.
+    fn judge(&mut self, mut trial: Trial) {
+        // The verdict names what stays missing.
         let _ = Records::First.wait_for(&self.consumer, Records::First.count(&self.producer));
-        let (mut read, mut last, mut duplicated, mut reordered) = (BTreeSet::new(), BTreeMap::new(), 0, 0);
-        for event in self.consumer.look(<[Event]>::to_vec) {
-            let Event::Rec { p, v, .. } = event else { continue };
-            let seq = v.rsplit('-').next().and_then(|seq| seq.parse::<u64>().ok());
-            duplicated += usize::from(!read.insert(seq));
-            reordered += usize::from(last.insert(p, seq).flatten() > seq);
+        let is_idempotent = self.name == IDEMPOTENT || is_idempotent(self.kind);
+        self.producer.look(|events| trial.add_producer(self.name, is_idempotent, events));
+        for writer in &mut trial.topic.writers {
+            // Records with odd numbers go to the other topic.
+            writer.writes = writer.writes.drain(..).step_by(2).collect();
         }
-        let is_lost = |event: &&Event| matches!(event, Event::Ack { seq, .. } if seq % 2 == 0 && !read.contains(&Some(*seq)));
-        let lost = self.producer.look(|events| events.iter().filter(is_lost).count());
-        for (what, count) in [("lost", lost), ("duplicated", duplicated), ("reordered", reordered)] {
-            self.note((&format!("hold and slow: records {what}"), "0"), &count.to_string(), count == 0);
-        }
-        let errors = [errors(&self.producer), errors(&self.consumer)].concat();
-        self.figures.push(Figure::none_of("hold and slow: application errors", self.name, &errors));
+        trial.add_group(self.name, &self.consumer.look(<[_]>::to_vec));
+        self.figures.extend(trial.judge(EXACT).figures("hold and slow", self.name));
     }
 
     fn compare_usage(&mut self) -> Result<(), String> {

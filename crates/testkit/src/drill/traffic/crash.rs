@@ -2,10 +2,14 @@
 
 use super::{
     events::{Records, flush},
-    stage::{Stage, spec},
+    stage::{Stage, spec, trial},
     table::Figure,
 };
-use crate::clients::{ClientKind, DriverSpec, Mode};
+use crate::{
+    clients::{ClientKind, DriverSpec, Mode},
+    drill::trial::EXACT,
+    judge::promises::Event,
+};
 
 const TOPIC: &str = "crash";
 const RATE: u32 = 50;
@@ -18,9 +22,12 @@ pub(super) fn play(stage: &Stage) -> Result<Vec<Figure>, String> {
     let keys = format!("usage: {{ directory: usage, flush: {FLUSH_SECONDS}s }}");
     let mut proxy = stage.proxy(&stage.cluster, &keys)?;
     let writes = DriverSpec { rate: RATE, ..spec(Mode::Produce, TOPIC, &proxy.place.bootstrap(), TOPIC) };
+    let mut trial = trial();
     let mut producer = stage.driver(ClientKind::Franz, &writes)?;
     Records::All.wait_for(&producer, BEFORE)?;
+    let crashed = trial.now();
     proxy.pointsman.crash(&proxy.place, |_| Ok(()))?;
+    trial.note(Event::LoneInstance, crashed);
     Records::All.wait_for(&producer, 2 * BEFORE)?;
     flush(&mut producer)?;
     let written = Records::All.count(&producer) as u64;
@@ -29,5 +36,9 @@ pub(super) fn play(stage: &Stage) -> Result<Vec<Figure>, String> {
     let goal = format!("at most {interval} fewer: one flush interval");
     let is_reached = written.checked_sub(counted).is_some_and(|missing| missing <= interval);
     let line = "usage after kill -9: records in / acknowledged";
-    Ok(vec![Figure::new((line, &goal), "", &format!("{counted}/{written}"), is_reached)])
+    producer.look(|events| trial.add_producer(TOPIC, true, events));
+    trial.add_log("the log", stage.kafka.admin()?.read_topic(&stage.cluster.bootstrap(), TOPIC)?);
+    let mut figures = vec![Figure::new((line, &goal), "", &format!("{counted}/{written}"), is_reached)];
+    figures.extend(trial.judge(EXACT).figures("kill -9", ""));
+    Ok(figures)
 }

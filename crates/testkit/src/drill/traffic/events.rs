@@ -3,6 +3,7 @@
 use super::DEADLINE;
 use crate::{
     clients::{Driver, Event},
+    drill::trial,
     process::wait_for,
 };
 use std::{
@@ -61,8 +62,7 @@ fn stuck(driver: &Driver) -> String {
 
 /// What the library has reported to the application.
 pub(super) fn errors(driver: &Driver) -> Vec<String> {
-    let message = |event: &Event| if let Event::Err { msg, .. } = event { Some(msg.clone()) } else { None };
-    driver.look(|events| events.iter().filter_map(message).collect())
+    driver.look(trial::errors)
 }
 
 /// Lets a producer flush and end.

@@ -4,12 +4,13 @@
 
 use super::{
     LIBRARIES, WARM_UP,
-    events::{Records, errors, window},
+    events::{Records, window},
     stage::{Stage, config, spec},
     table::Figure,
 };
 use crate::{
     clients::{ClientKind, Driver, DriverSpec, Mode},
+    drill::trial::{EXACT, Trial},
     etcd::Etcd,
     fleet::{self, Instance, host},
     kafka::free_ports,
@@ -69,7 +70,7 @@ fn record_bytes(stage: &Stage) -> u32 {
     stage.options.limit / RATE
 }
 
-fn fill_backlog(stage: &Stage) -> Result<(), String> {
+fn fill_backlog(stage: &Stage) -> Result<Trial, String> {
     stage.create_topic(BACKLOG)?;
     let writer = spec(Mode::Produce, BACKLOG, &stage.cluster.bootstrap(), BACKLOG);
     let records = u64::from(RATE) * (stage.options.lasting.as_secs() + START);
@@ -79,7 +80,7 @@ fn fill_backlog(stage: &Stage) -> Result<(), String> {
 
 /// `part` is also the topic of its producers.
 fn measure(stage: &Stage, part: &str, entries: &[Entry]) -> Result<Vec<Figure>, String> {
-    stage.backlog.get_or_init(|| fill_backlog(stage)).clone()?;
+    let backlog = stage.backlog.get_or_init(|| fill_backlog(stage)).clone()?;
     stage.create_topic(part)?;
     let kinds = stage.options.clients.as_deref().unwrap_or(&LIBRARIES[..3]);
     let libraries = kinds.iter().map(|kind| Clients::start(stage, *kind, part, entries));
@@ -92,7 +93,8 @@ fn measure(stage: &Stage, part: &str, entries: &[Entry]) -> Result<Vec<Figure>, 
     if before < 1.0 {
         return Err("the metrics count no JoinGroup request".into());
     }
-    let mut figures: Vec<_> = libraries.iter().flat_map(|of| of.judge(stage, part, &measured)).collect();
+    let mut figures: Vec<_> = libraries.iter().flat_map(|of| of.rates(stage, part, &measured)).collect();
+    figures.extend(libraries.iter().flat_map(|of| of.judge(part, backlog.clone())));
     let line = format!("{part}: JoinGroup requests of members that lost their group");
     figures.push(Figure::new((&line, "0"), "", &rejoined.to_string(), rejoined < 1.0));
     Ok(figures)
@@ -125,7 +127,7 @@ impl Clients {
         self.producers.iter().chain(&self.consumers)
     }
 
-    fn judge(&self, stage: &Stage, part: &str, measured: &Range<Duration>) -> Vec<Figure> {
+    fn rates(&self, stage: &Stage, part: &str, measured: &Range<Duration>) -> Vec<Figure> {
         let limit = f64::from(stage.options.limit) / 1e6;
         let band = 0.9 * limit..=1.1 * limit;
         let goal = format!("{:.2} to {:.2}", band.start(), band.end());
@@ -136,8 +138,15 @@ impl Clients {
             let line = format!("{part}: {side}, MB/s");
             figures.push(Figure::new((&line, &goal), self.name, &format!("{rate:.2}"), band.contains(&rate)));
         }
-        let errors: Vec<_> = self.all().flat_map(errors).collect();
-        figures.push(Figure::none_of(&format!("{part}: application errors"), self.name, &errors));
         figures
+    }
+
+    /// The producers of a library share their client id, so their records have the same values, and only their errors count.
+    fn judge(&self, part: &str, mut backlog: Trial) -> Vec<Figure> {
+        for (number, (producer, consumer)) in self.producers.iter().zip(&self.consumers).enumerate() {
+            producer.look(|events| backlog.add_errors(&format!("producer {number}"), events));
+            consumer.look(|events| backlog.add_sample(&number.to_string(), events));
+        }
+        backlog.judge(EXACT).figures(part, self.name)
     }
 }

@@ -5,12 +5,14 @@
 
 use super::{
     DEADLINE,
-    events::{Records, errors, now, window},
+    events::{Records, now, window},
     stage::{Proxy, Stage, settings},
     table::Figure,
 };
 use crate::{
     clients::{ClientKind, Driver, DriverSpec, Mode},
+    drill::trial::{EXACT, Trial},
+    judge::promises::Event,
     kafka::{Cluster, ClusterSpec},
 };
 use std::{fs, ops::Range, thread, time::Duration};
@@ -27,7 +29,7 @@ const AFTER_KILL: Duration = Duration::from_secs(12);
 const PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) fn play(stage: &Stage) -> Result<Vec<Figure>, String> {
-    let (mut cluster, [near, far]) = start_cluster(stage)?;
+    let (mut cluster, [near, far], mut trial) = start_cluster(stage)?;
     let in_zone =
         |broker| stage.proxy(&cluster, &format!("{KEYS}, zones: {{ {}: [127.0.0.0/8] }}", rack(broker)));
     // At the second instance `client.rack` has to win over the zone of the address.
@@ -42,15 +44,17 @@ pub(super) fn play(stage: &Stage) -> Result<Vec<Figure>, String> {
     for (consumer, proxy) in &consumers {
         figures.push(share_counted(proxy, consumer.client(), &own)?);
     }
-    let killed = now();
+    let (killed, since) = (now(), trial.now());
     cluster.kill(&[near]);
     let watched = killed..window(AFTER_KILL).end;
+    trial.note(Event::Connections, since);
     for (consumer, _) in &consumers {
         let (name, pause) = (consumer.client(), longest_pause(consumer, &watched)?);
         let line = ("racks, follower killed: longest pause, s", "at most 1");
         figures.push(Figure::new(line, name, &format!("{:.2}", pause.as_secs_f64()), pause <= PAUSE));
-        figures.push(Figure::none_of("racks, follower killed: application errors", name, &errors(consumer)));
+        consumer.look(|events| trial.add_sample(name, events));
     }
+    figures.extend(trial.judge(EXACT).figures("racks, follower killed", ""));
     Ok(figures)
 }
 
@@ -58,8 +62,8 @@ fn rack(broker: usize) -> String {
     format!("rack-{broker}")
 }
 
-/// A cluster with a rack for each broker and a filled topic, and the two followers of that topic.
-fn start_cluster(stage: &Stage) -> Result<(Cluster, [usize; 2]), String> {
+/// A cluster with a rack for each broker and a filled topic, the two followers of that topic, and its trial.
+fn start_cluster(stage: &Stage) -> Result<(Cluster, [usize; 2], Trial), String> {
     let selector = ("replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector");
     let properties = settings(&[selector, ("broker.rack", "rack-{broker}")]).into_iter().collect();
     let cluster =
@@ -67,12 +71,12 @@ fn start_cluster(stage: &Stage) -> Result<(Cluster, [usize; 2]), String> {
     cluster.create_topic(TOPIC, 1, BROKERS, &[])?;
     cluster.wait_in_sync(TOPIC, DEADLINE)?;
     let writer = DriverSpec::new(Mode::Produce, TOPIC, &cluster.bootstrap(), TOPIC);
-    stage.fill(DriverSpec { partitions: 1, key_bytes: RECORD_BYTES, ..writer }, RECORDS)?;
+    let trial = stage.fill(DriverSpec { partitions: 1, key_bytes: RECORD_BYTES, ..writer }, RECORDS)?;
     let partitions = stage.kafka.admin()?.describe_topic(&cluster.bootstrap(), TOPIC)?;
     let leader = partitions.first().and_then(|partition| usize::try_from(partition.leader).ok());
     let followers: Vec<_> = (0..BROKERS).filter(|broker| Some(cluster.node_id(*broker)) != leader).collect();
     let followers = <[usize; 2]>::try_from(followers).map_err(|_| "the topic has no leader")?;
-    Ok((cluster, followers))
+    Ok((cluster, followers, trial))
 }
 
 fn start_consumer(

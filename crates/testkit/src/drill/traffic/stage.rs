@@ -4,6 +4,8 @@ use super::{DEADLINE, LIBRARIES, Options, PARTITIONS, events::Records};
 use crate::{
     build,
     clients::{ClientKind, Driver, DriverSpec, Mode, Program, install},
+    drill::trial::Trial,
+    judge::promises,
     kafka::{Cluster, ClusterSpec, Kafka},
     pointsman::{Place, Pointsman},
     process,
@@ -20,8 +22,8 @@ pub(super) struct Stage {
     pub(super) kafka: Kafka,
     /// One broker.
     pub(super) cluster: Cluster,
-    /// Whether the topic was filled that limited consumers read.
-    pub(super) backlog: OnceLock<Result<(), String>>,
+    /// The topic that limited consumers read, once it is filled.
+    pub(super) backlog: OnceLock<Result<Trial, String>>,
     programs: BTreeMap<ClientKind, Program>,
 }
 
@@ -53,10 +55,14 @@ impl Stage {
         Driver::start(self.programs.get(&kind).ok_or("the library is not installed")?, spec)
     }
 
-    /// Writes at least so many records. The Java client puts a record of more than 8 kB into a batch of its own.
-    pub(super) fn fill(&self, spec: DriverSpec, records: usize) -> Result<(), String> {
-        let writer = self.driver(ClientKind::Java, &DriverSpec { rate: FILL_RATE, ..spec })?;
-        Records::All.wait_for(&writer, records)
+    /// Writes at least so many records, and returns a trial with their producer. The Java client puts a record of more than 8 kB into a batch of its own.
+    pub(super) fn fill(&self, spec: DriverSpec, records: usize) -> Result<Trial, String> {
+        let (mut trial, name) = (trial(), spec.client.clone());
+        let writer =
+            self.driver(ClientKind::Java, &DriverSpec { rate: FILL_RATE, flush_ms: 60_000, ..spec })?;
+        Records::All.wait_for(&writer, records)?;
+        trial.add_producer(&name, true, &writer.finish(DEADLINE));
+        Ok(trial)
     }
 
     /// `keys`: those of its virtual cluster, separated by commas.
@@ -96,6 +102,11 @@ pub(super) fn config(cluster: &Cluster, (listen, admin): (&str, u16), state: &st
          virtual_clusters: {{ main: {{ listen: '{listen}', chain: [only], {keys} }} }}\n",
         cluster.bootstrap().replace(',', ", "),
     )
+}
+
+/// A topic behind a Pointsman with the default `positions`.
+pub(super) fn trial() -> Trial {
+    Trial::new(promises::Mode::SwitchPoint)
 }
 
 /// A driver for a topic of [`Stage::create_topic`].

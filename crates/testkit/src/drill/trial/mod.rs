@@ -7,6 +7,7 @@ mod offsets;
 mod tests;
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use super::bench::now_ns;
@@ -15,8 +16,10 @@ use super::day::records::{self, Content};
 use super::traffic::table::Figure;
 use crate::clients::{ClientKind, DriverSpec, Event, Mode as Role};
 use crate::judge::promises::{self, Mode};
-use crate::judge::{Class, Copied, Day, Group, Incident, Kind, Loss, Outcome, Reader, Topic, Write, Writer};
-use crate::log::LogRecord;
+use crate::judge::{
+    Class, Copied, Day, Extent, Group, Incident, Kind, Loss, Outcome, Reader, Topic, Write, Writer,
+};
+use crate::log::{ClusterLog, LogRecord};
 
 /// No finding is accepted, whatever the table allows.
 pub(super) const EXACT: &[Kind] = &[];
@@ -44,7 +47,7 @@ pub(super) struct Judgement {
     pub(super) faults: Vec<String>,
     /// What both the table and the drill allow.
     pub(super) effects: Vec<String>,
-    counts: Vec<(Kind, usize)>,
+    counts: Vec<(String, Kind, usize)>,
 }
 
 impl Trial {
@@ -58,7 +61,11 @@ impl Trial {
 
     /// An event has lasted until now.
     pub(super) fn note(&mut self, event: promises::Event, since: Duration) {
-        self.topic.incidents.push(Incident { event, mode: self.mode, time: since..self.now(), loss: None });
+        self.note_during(event, since..self.now());
+    }
+
+    pub(super) fn note_during(&mut self, event: promises::Event, time: Range<Duration>) {
+        self.topic.incidents.push(Incident { event, mode: self.mode, time, loss: None });
     }
 
     /// The active cluster was lost, and another serves now. The loss is final until [`Self::note_return`] says otherwise.
@@ -79,6 +86,18 @@ impl Trial {
     /// The standby has held these records, as read from its brokers.
     pub(super) fn note_copies(&mut self, at: Duration, ids: HashSet<String>) {
         self.topic.copies.push(Copied { at, ids });
+    }
+
+    /// Where Pointsman makes no copy: the log of the cluster that serves at the end. Only other records may be stranded.
+    pub(super) fn note_last_cluster(&mut self, log: &ClusterLog) {
+        self.topic.on_last_cluster = Some(log.values().map(str::to_owned).collect());
+    }
+
+    /// Where each of two clusters counts its own offsets: the log of the second. It tells apart what the readers so far have got.
+    pub(super) fn note_second_cluster(&mut self, log: &ClusterLog) {
+        for read in self.topic.readers.iter_mut().flat_map(|reader| &mut reader.reads) {
+            read.epoch = log.holds(read.partition, read.offset, &read.id).into();
+        }
     }
 
     /// Adds a driver that has written `<name>-<number>`. Each partition has to keep their order.
@@ -127,6 +146,11 @@ impl Trial {
         let reader = self.add_consumer(&format!("group {name}"), events);
         reader.group = Some(GROUP);
         reader
+    }
+
+    /// The same for a group that ends before it has reached the end of the log.
+    pub(super) fn add_sample(&mut self, name: &str, events: &[Event]) {
+        self.add_group(name, events).extent = Extent::Sample;
     }
 
     /// Adds a whole log, as it is after all events.
@@ -180,7 +204,18 @@ impl Trial {
         self.judge_each(|_, kind| accepted.contains(&kind))
     }
 
-    /// The same, by the name of the client.
+    /// The faults of several logs that together must have each acknowledged record. No move excuses one that they lack.
+    pub(super) fn judge_logs(&self, logs: &[ClusterLog]) -> Vec<String> {
+        let mut trial = self.clone();
+        trial.topic.readers.clear();
+        trial.topic.on_last_cluster = None;
+        trial.topic.writers.iter_mut().for_each(|writer| writer.errors.clear());
+        let values: HashSet<&str> = logs.iter().flat_map(ClusterLog::values).collect();
+        trial.add_output("the logs", &Vec::from_iter(values));
+        trial.judge(EXACT).faults
+    }
+
+    /// Like [`Self::judge`], by the name of the client.
     pub(super) fn judge_each(&self, accepts: impl Fn(&str, Kind) -> bool) -> Judgement {
         let (mut topic, now) = (self.topic.clone(), self.now());
         for loss in topic.incidents.iter_mut().filter_map(|incident| incident.loss.as_mut()) {
@@ -196,7 +231,7 @@ impl Trial {
                 } else {
                     judgement.faults.push(format!("{words}, first {:.400}", finding.first));
                 }
-                judgement.counts.push((kind, finding.count));
+                judgement.counts.push((verdict.client.clone(), kind, finding.count));
             }
         }
         judgement
@@ -206,7 +241,13 @@ impl Trial {
 impl Judgement {
     /// The highest count of any client.
     pub(super) fn most(&self, kind: Kind) -> usize {
-        self.counts.iter().filter(|(of, _)| *of == kind).map(|(_, count)| *count).max().unwrap_or(0)
+        self.counts.iter().filter(|(_, of, _)| *of == kind).map(|(.., count)| *count).max().unwrap_or(0)
+    }
+
+    /// The count of one client.
+    pub(super) fn count(&self, client: &str, kind: Kind) -> usize {
+        let found = self.counts.iter().find(|(name, of, _)| name == client && *of == kind);
+        found.map_or(0, |(.., count)| *count)
     }
 
     /// Its rows for the table of a drill.

@@ -1,6 +1,7 @@
 //! Written logs of drivers, with one planted fault each.
 
 use super::*;
+use crate::history::log_of;
 use promises::Event::{Instance, Switch};
 
 const SECOND: u64 = 1_000_000_000;
@@ -149,4 +150,26 @@ fn no_event_excuses_a_step_behind_a_known_commit_or_a_record_that_has_moved() {
     assert!(trial.judge(ALL_EFFECTS).faults.concat().contains("went behind its commit 2"));
     trial.add_consumer("log", &events(&[(40, 0, 0), (40, 1, 1), (40, 3, 2)]));
     assert_eq!(trial.displaced(), [r#"group g: the log lacks (0, 2, "a-2")"#]);
+}
+
+#[test]
+fn two_clusters_may_use_one_offset_and_together_must_hold_each_record() {
+    let mut trial = failover(Mode::SwitchPoint);
+    trial.add_group("g", &events(&[(10, 0, 0), (20, 1, 1), (30, 0, 2)]));
+    assert_eq!(trial.judge(ALL_EFFECTS).count("group g", Kind::OffsetReused), 1);
+    trial.note_second_cluster(&log_of(&["a-2"]));
+    trial.note_last_cluster(&log_of(&["a-2"]));
+    assert!(trial.judge(EXACT).faults.is_empty());
+    assert!(trial.judge_logs(&[log_of(&["a-0", "a-1"]), log_of(&["a-1", "a-2"])]).is_empty());
+    assert!(trial.judge_logs(&[log_of(&["a-0"]), log_of(&["a-2"])]).concat().contains("first a-1"));
+}
+
+#[test]
+fn a_group_that_starts_at_the_end_needs_all_records_from_when_it_had_its_positions() {
+    for (positioned_at, unread) in [(21, 0), (19, 1)] {
+        let mut trial = failover(Mode::OneLog);
+        let group = trial.add_group("g", &events(&[(30, 2, 2)]));
+        (group.starts_at_end, group.positioned_at) = (true, Some(Duration::from_secs(positioned_at)));
+        assert_eq!(trial.judge(ALL_EFFECTS).most(Kind::Unconsumed), unread);
+    }
 }
