@@ -10,9 +10,10 @@ use crate::{
     sys,
 };
 use pointsman_sandbox::client::{Admin, ClientError, batch::Record, connection::Connection};
+use pointsman_testkit::judge::claims::Failback;
 use pointsman_wire::{Struct, Value as Field};
 use serde_json::{Value, json};
-use std::{ops::Range, time::Duration};
+use std::time::Duration;
 
 const PROCESS: &str = "operator";
 const POLL: Duration = Duration::from_millis(400);
@@ -84,7 +85,7 @@ impl Stage {
         (0..self.setup.chains.len()).map(|chain| self.active(chain)).collect()
     }
 
-    /// Waits until another cluster is active. Returns false if none may take over, because no standby is in sync.
+    /// Waits until another cluster is active. Returns false if Pointsman says that no standby is in sync, which needs a reason.
     pub(crate) fn await_leaving(&mut self, chain: usize, old: &str) -> Result<bool, String> {
         let must_be_in_sync = self.setup.synchronous == Some(Synchronous::Clean);
         self.poll(|stage| match stage.agreed_active(chain) {
@@ -116,15 +117,24 @@ impl Stage {
         })
     }
 
-    /// The times of a chain's automatic failbacks, also of cancelled ones.
-    pub(crate) fn failbacks(&mut self, chain: usize) -> Result<Vec<Range<Duration>>, String> {
+    /// The automatic failbacks of a chain in the order of time, also cancelled ones.
+    pub(crate) fn failbacks(&mut self, chain: usize) -> Result<Vec<Failback>, String> {
         let status = self.poll(|stage| stage.chain_status(0, chain))?;
-        let planned = items(&status["switches"])
-            .filter(|switch| switch["cause"] == "failback" || switch["cause"] == "behind");
-        let epoch = sys::clock::epoch_of(&crate::stage::process(0));
-        let times =
-            planned.filter_map(|switch| Duration::from_millis(switch["at_ms"].as_u64()?).checked_sub(epoch));
-        Ok(times.map(|at| at.saturating_sub(self.setup.latency * 40)..at).collect())
+        let (epoch, mut failbacks) = (sys::clock::epoch_of(&process(0)), Vec::new());
+        // The newest comes first. A switch is also cancelled by a move back, before its target has served anybody.
+        let mut is_reverted = false;
+        for switch in items(&status["switches"]) {
+            let (is_failback, is_cancelled) = (switch["cause"] == "failback", switch["cause"] == "behind");
+            let at = switch["at_ms"].as_u64().and_then(|ms| Duration::from_millis(ms).checked_sub(epoch));
+            if let Some(at) = at.filter(|_| is_failback || is_cancelled) {
+                let target =
+                    self.setup.chains[chain].iter().find(|name| switch["to"] == self.setup.shown(name));
+                let to = target.copied().filter(|_| is_failback && !is_reverted);
+                failbacks.insert(0, Failback { time: at.saturating_sub(self.setup.latency * 40)..at, to });
+            }
+            is_reverted = is_cancelled && switch["from"] != switch["to"];
+        }
+        Ok(failbacks)
     }
 
     /// Sends a record for partition 0 to each of these servers until one takes it.

@@ -1,5 +1,6 @@
 //! The course of a day: which applications run, what each event does, and what the judge finds.
 
+mod claims;
 mod cues;
 mod evidence;
 mod outages;
@@ -54,6 +55,7 @@ pub(crate) struct Play {
     followed: Vec<Topic>,
     migrations: usize,
     lost: Option<Lost>,
+    closures: Vec<claims::Closure>,
     /// Until when clients may be waiting to reconnect.
     reconnected_at: Duration,
     /// The topic of the transactions. It is on the last chain.
@@ -98,6 +100,7 @@ impl Play {
             idle: None,
             migrations: 0,
             lost: None,
+            closures: Vec::new(),
             world: world::World::default(),
             reconnected_at: Duration::ZERO,
         })
@@ -485,6 +488,7 @@ impl Play {
         if self.stage.setup.fails_back {
             self.note_failbacks()?;
         }
+        self.check_closures()?;
         self.stage.check_instances()?;
         Ok((self.stage.setup.is_replicated && is_complete)
             .then(|| self.stage.verify_copies().err())

@@ -40,16 +40,6 @@ impl Play {
         }
     }
 
-    /// Automatic failbacks are planned switches whose times only Pointsman knows.
-    pub(super) fn note_failbacks(&mut self) -> Result<(), String> {
-        for chain in 0..self.stage.setup.chains.len() {
-            for time in self.stage.failbacks(chain)? {
-                self.note_during(Event::Switch, Scope::Chain(chain), time, None);
-            }
-        }
-        Ok(())
-    }
-
     /// Looks into the logs of the brokers. Every cluster has to be up, except in a chain of three.
     pub(super) fn note_copies(&self) {
         if self.stage.setup.is_replicated && !self.stage.setup.excludes_orders {
@@ -82,7 +72,7 @@ impl Play {
     }
 
     /// The day has `orders`, `prices`, and then the topics of the last chain.
-    fn concerns(&self, scope: Scope, topic: usize) -> bool {
+    pub(super) fn concerns(&self, scope: Scope, topic: usize) -> bool {
         let last = self.stage.setup.chains.len() - 1;
         match (scope, topic) {
             (Scope::Orders, _) => topic == 0,

@@ -1,6 +1,6 @@
 //! Clusters that are lost, cut off or behind, and their return.
 
-use super::{Play, Scope};
+use super::{Play, Scope, claims::Closure};
 use crate::{
     applications::READERS,
     log, observer,
@@ -86,7 +86,7 @@ impl Play {
             self.applications.rewrite_uncopied(&self.prices);
         }
         self.strike(step)?;
-        let mut events = self.await_failovers(name, &actives)?;
+        let mut events = self.await_failovers(name, &actives, since)?;
         let is_served = events.iter().all(|(_, event)| *event != Event::Unavailable);
         if ending == Ending::Destroyed && !is_served && step.fault.is_none() {
             return Err("a standby in sync has not taken over".into());
@@ -105,11 +105,19 @@ impl Play {
         Ok(())
     }
 
-    fn await_failovers(&mut self, lost: &str, actives: &[&str]) -> Result<Vec<(usize, Event)>, String> {
+    fn await_failovers(
+        &mut self,
+        lost: &str,
+        actives: &[&str],
+        since: Duration,
+    ) -> Result<Vec<(usize, Event)>, String> {
         let mut events = Vec::new();
         for (chain, active) in actives.iter().enumerate() {
             if *active == lost {
                 let moves = self.stage.setup.has_standbys() && self.stage.await_leaving(chain, lost)?;
+                if !moves && self.stage.setup.has_standbys() {
+                    self.closures.push(Closure { chain, time: since..sys::now() });
+                }
                 events.push((chain, if moves { Event::Failover } else { Event::Unavailable }));
             } else if self.stage.setup.chains[chain].contains(&lost) {
                 events.push((chain, Event::Standby));
@@ -181,7 +189,7 @@ impl Play {
         let since = sys::now();
         self.stage.lose(name, false);
         self.strike(step)?;
-        let events = self.await_failovers(name, &actives)?;
+        let events = self.await_failovers(name, &actives, since)?;
         let earlier = self.lost.take().map(Box::new);
         self.lost = Some(Lost { name, failover: since..sys::now(), events, is_final: false, earlier });
         Ok(())

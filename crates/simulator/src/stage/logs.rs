@@ -25,6 +25,13 @@ impl Stage {
         ids(&self.clusters[cluster], &self.real(topic))
     }
 
+    /// Those of them that it has from idempotent producers, and not from the copier.
+    pub(crate) fn produced(&self, cluster: &str, topic: &str) -> HashSet<String> {
+        let is_original =
+            |header: &BatchHeader| header.producer_id >= 0 && !Run::is_of_copier(header.producer_id);
+        ids_of_batches(&self.clusters[cluster], &self.real(topic), is_original).into_iter().collect()
+    }
+
     /// The ids of a topic's records that are on more than one cluster. The original of a delivered record is no copy of that.
     ///
     /// In a chain of three, all running clusters need the record.

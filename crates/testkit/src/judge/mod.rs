@@ -3,6 +3,7 @@
 //! It is pure, and believes nothing that Pointsman says. So the same rules apply to real clients, to simulated ones, and to a cluster without a proxy.
 //! Only an event excuses a finding, and only as far as its row of the [`promises`] says. Times count from any origin that all clients share.
 
+pub mod claims;
 mod commits;
 mod custody;
 mod ends;
