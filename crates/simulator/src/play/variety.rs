@@ -23,6 +23,11 @@ impl Play {
         if has_strays && known::avoids("stray-write-and-a-slow-clock") {
             self.stage.setup.variety.clocks = Clocks::default();
         }
+        let may_return = steps.iter().filter(|step| matches!(step.event, Event::Outgrow { .. })).count() > 1;
+        if may_return && known::avoids("switch-points-fail-over-and-back") {
+            // An idle partition cannot outgrow its log on the former cluster.
+            self.stage.setup.variety.idle.iter_mut().for_each(|kinds| *kinds = [Idle::Never; 2]);
+        }
         let variety = self.stage.setup.variety;
         // The status gives the time of a failback by the clock of the leader, and does not say who that was.
         clock::set(Clocks { instances_agree: self.stage.setup.fails_back, ..variety.clocks });
