@@ -286,9 +286,11 @@ impl Applications {
     }
 
     /// Notes that the first group of a topic has to read it again from now on. Returns the group's name.
-    pub(crate) fn mark_rewound(&self, topic: &Topic) -> String {
+    ///
+    /// `over`: see [`Reader::rewound_over`].
+    pub(crate) fn mark_rewound(&self, topic: &Topic, over: Option<HashSet<String>>) -> String {
         let group = &mut self.day().topics[topic.index].readers[0];
-        group.rewound = Some(sys::now());
+        (group.rewound, group.rewound_over) = (Some(sys::now()), over);
         group.name.clone()
     }
 

@@ -308,6 +308,11 @@ const FAILING: &[Case] = &[
         |usual| Setup { is_replicated: false, latency: Duration::from_millis(10), ..plain(usual) },
         &[SWITCH, KILL.fault(70, RESTART), RETURN.pause(80), KILL.fault(700, RESTART).pause(1_700), RETURN],
     ),
+    case(
+        "standby-fails-with-unread-records",
+        uncopied,
+        &[sleep(8).pause(4_000), SWITCH.pause(0), LOSE_STANDBY.pause(10_000), RETURN],
+    ),
     case("switch-during-a-rebalance", uncopied, &[SWITCH.fault_at(SWITCHED, 0, Fault::Join)]),
     case(
         "shared-cluster-is-replaced-after-a-migration",

@@ -41,6 +41,7 @@ pub(crate) const ALL: &[Known] = &[
     known("failover-right-after-a-stray-write", 0..5, Kind::Duplicate),
     known("switch-during-a-rebalance", 0..10, Kind::Reread),
     known("failover-before-a-group-goes-back", 7..200, Kind::Duplicate),
+    known("standby-fails-with-unread-records", 1..8, Kind::OutOfOrder),
     known("switch-points-fail-over-and-back", 0..5, Kind::Reread),
     known("empty-partition-at-a-failover", 0..4, Kind::ShortOfEnd),
     known("end-goes-back-at-a-failover", 0..4, Kind::EndWentBack),

@@ -237,8 +237,15 @@ fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
         let strays = |event| matches!(event, Event::Switch { strays: true, .. });
         keep_apart(steps, strays, |event| matches!(event, Event::Lose { .. }));
     }
-    if setup.is_one_log && !setup.is_replicated && known::avoids("failover-before-a-group-goes-back") {
-        keep_apart(steps, |event| event == Event::Return, |event| matches!(event, Event::Lose { .. }));
+    let (is_uncopied, is_return) = (setup.is_one_log && !setup.is_replicated, |event| event == Event::Return);
+    if is_uncopied && known::avoids("failover-before-a-group-goes-back") {
+        let moves =
+            |event| matches!(event, Event::Lose { .. } | Event::Switch { .. } | Event::Partition { .. });
+        keep_apart(steps, is_return, moves);
+    }
+    if is_uncopied && known::avoids("standby-fails-with-unread-records") {
+        let leaves_unread = |event| is_return(event) || matches!(event, Event::Switch { .. });
+        keep_apart(steps, leaves_unread, |event| matches!(event, Event::LoseStandby { .. }));
     }
     if setup.strands_records() && known::avoids("switch-points-fail-over-and-back") {
         for at in (0..steps.len()).rev() {
@@ -421,9 +428,9 @@ fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
             // An automatic failback may leave the cluster meanwhile.
             12 if setup.is_patient && !setup.fails_back => Event::StandStill,
             12 | 13 => Event::Quiet,
-            14 if !setup.strands_records() => Event::Reset,
+            14 => Event::Reset,
             15 | 16 if setup.can_destroy() => Event::Lose { chain, ending: Ending::Destroyed },
-            17 if setup.is_replicated => Event::LoseStandby { chain },
+            17 if setup.has_standbys() => Event::LoseStandby { chain },
             _ => continue,
         };
     }

@@ -266,8 +266,10 @@ impl Play {
     }
 
     fn reset(&mut self, step: &Step) -> Result<(), String> {
+        let active = self.stage.setup.strands_records().then(|| self.stage.active(0)).transpose()?;
         self.burst();
-        let group = self.applications.mark_rewound(&self.orders);
+        let held = active.map(|active| self.stage.held(active, &self.orders.name));
+        let group = self.applications.mark_rewound(&self.orders, held);
         let (since, command) = (sys::now(), self.stage.begin_reset(&group, &self.orders.name));
         self.strike(step)?;
         self.stage.complete(command)?;

@@ -203,7 +203,7 @@ impl Setup {
         if number >= ALL_RICH - PEERS.start || number.is_multiple_of(RICH_EVERY) {
             let usual =
                 Self { has_transactions: true, has_topic_ids: true, ..Self::draw_world(2 * number + 1, rng) };
-            return Self { has_long_transactions: rng.chance(50) && usual.prefix.is_empty(), ..usual };
+            return Self { has_long_transactions: rng.chance(50), ..usual };
         }
         let single = Self {
             synchronous: Some(if rng.chance(70) { Synchronous::Transactions } else { Synchronous::Lean }),

@@ -195,6 +195,8 @@ pub struct Reader {
     pub partitions: u32,
     /// When it was last reset to the beginning. It has to read everything after that.
     pub rewound: Option<Duration>,
+    /// With switch points: the records of the cluster that was active then. The reset concerns no others.
+    pub rewound_over: Option<HashSet<String>>,
     /// `None`: it assigns its partitions itself, and so never goes back.
     pub group: Option<Group>,
     /// For a group whose commits are known: the time, partition and offset of each.

@@ -156,7 +156,8 @@ impl<'a> Replay<'a> {
 
     /// Whether no reset has undone a delivery.
     fn counts(&self, read: &Read) -> bool {
-        self.reader.rewound.is_none_or(|rewound| read.at >= rewound)
+        let is_elsewhere = self.reader.rewound_over.as_ref().is_some_and(|ids| !ids.contains(&read.id));
+        is_elsewhere || self.reader.rewound.is_none_or(|rewound| read.at >= rewound)
     }
 
     fn has(&self, write: &Write) -> bool {

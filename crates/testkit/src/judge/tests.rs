@@ -297,6 +297,16 @@ fn a_reset_must_bring_every_record_again() {
 }
 
 #[test]
+fn with_switch_points_a_reset_brings_only_the_records_of_the_active_cluster() {
+    let rewound = |reads| {
+        let reset = |r: &mut Reader| (r.rewound, r.rewound_over) = (Some(s(102)), Some(["1".into()].into()));
+        log("aa", reads).group().event(Event::Reset, 102, 102).reader(reset).found()
+    };
+    assert_eq!(rewound(&[0, 1, 1]), []);
+    assert_eq!(rewound(&[0, 1]), [Unconsumed]);
+}
+
+#[test]
 fn a_client_is_dead_after_a_fatal_error_or_without_acknowledgements() {
     let day = || log("aa", &[0, 1]).outage(15, 50);
     assert_eq!(day().reader(|r| r.errors = error(16, false)).found(), [ApplicationError]);
