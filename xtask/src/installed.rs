@@ -51,10 +51,10 @@ impl Installation {
         done("cargo install", self.cargo.wait())?;
         let messages = fs::read_to_string(self.away.join(MESSAGES)).unwrap_or_default();
         let mut messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let is_optimised =
-            |built: &Value| built["executable"].is_string() && built["profile"]["opt_level"] == "3";
-        if !messages.any(|built| is_optimised(&built) && built["fresh"] == false) {
-            return Err("cargo install built no optimised binary".into());
+        let is_data_plane =
+            |built: &Value| built["target"]["name"] == "pointsman_net" && built["fresh"] == false;
+        if !messages.any(|built| is_data_plane(&built) && built["profile"]["opt_level"] == "3") {
+            return Err("cargo install built no optimised data plane".into());
         }
         let mut demo = Command::new(self.away.join("bin/pointsman"));
         done("pointsman demo", demo.args(["demo", "--headless"]).current_dir(&self.away).status())
