@@ -1,4 +1,8 @@
 //! A connection to a broker. It belongs to one client connection.
+//!
+//! The kernel goes on sending for minutes after an orderly close. A write that was given up could then reach a cluster that is active again,
+//! behind its retry. So the socket is set to reset from the start, which also holds if the process is killed. It closes in order only when
+//! no write lacks its answer.
 
 mod login;
 mod requests;
@@ -22,6 +26,7 @@ use pointsman_core::{
 };
 use pointsman_socket::{Dialer, Opened, Transport};
 use requests::Requests;
+use socket2::SockRef;
 use std::{
     future::Future,
     io,
@@ -62,6 +67,31 @@ pub(crate) struct Upstream {
     login: Login,
     /// Only for a renamed cluster.
     renamer: Option<Box<Renamer>>,
+}
+
+impl Drop for Upstream {
+    fn drop(&mut self) {
+        if let State::Open(transport) = &self.state
+            && !self.output.has_unanswered_write()
+        {
+            // Writes with acks=0 are still delivered. This fails only if the connection has ended already.
+            let _ = SockRef::from(transport.socket()).set_linger(None);
+        }
+    }
+}
+
+impl State {
+    /// Takes the socket out, if it is open.
+    fn take_open(&mut self) -> Option<Transport> {
+        if matches!(self, Self::Connecting(_)) {
+            return None;
+        }
+        let gone: Connecting = Box::pin(async { Err(io::ErrorKind::NotConnected.into()) });
+        match std::mem::replace(self, Self::Connecting(gone)) {
+            Self::Open(transport) => Some(transport),
+            Self::Connecting(_) => None,
+        }
+    }
 }
 
 impl Upstream {
@@ -136,8 +166,7 @@ impl Upstream {
 
     fn renew(&mut self, dialer: impl FnOnce() -> Option<Dialer>) -> bool {
         let Some(dialer) = dialer() else { return false };
-        let gone: Connecting = Box::pin(async { Err(io::ErrorKind::NotConnected.into()) });
-        if let State::Open(transport) = std::mem::replace(&mut self.state, State::Connecting(gone)) {
+        if let Some(transport) = self.state.take_open() {
             let renewing = async move { dial::renew(&dialer, transport).await };
             self.state = State::Connecting(Box::pin(renewing));
         }
@@ -162,6 +191,7 @@ impl Upstream {
     /// Takes a complete response of `len` bytes from the input. An error says why it cannot be renamed.
     pub(crate) fn take_response(&mut self, len: usize) -> Result<BytesMut, String> {
         self.collects = false;
+        self.output.note_answer();
         let frame = self.input.split_to(len);
         match &mut self.renamer {
             Some(renamer) => renamer.response(frame),
@@ -193,6 +223,7 @@ impl Upstream {
     ) -> Poll<io::Result<&'a mut Transport>> {
         if let State::Connecting(connecting) = state {
             let opened = ready!(connecting.as_mut().poll(cx))?;
+            opened.transport.socket().set_zero_linger()?;
             login.accepted(&opened);
             // Each login serves one request, however short it is.
             if let Some((key, _)) = output.release_next() {
@@ -252,6 +283,7 @@ impl Upstream {
         if let Some(renamer) = &mut self.renamer {
             renamer.skip_response();
         }
+        self.output.note_answer();
         self.stream = Some(stream);
         (self.spliced, self.collects) = (false, false);
     }
@@ -350,15 +382,18 @@ impl Upstreams {
     }
 
     /// Registers the sockets with another thread.
-    pub(crate) fn register_with(self, worker: &WorkerSlot) -> io::Result<Self> {
-        let moved = |upstream: Upstream| {
-            let state = match upstream.state {
-                State::Open(stream) => State::Open(stream.with_socket(|socket| worker.register(socket))?),
-                connecting @ State::Connecting(_) => connecting,
-            };
-            Ok(Upstream { state, ..upstream })
-        };
-        self.0.into_iter().map(moved).collect::<io::Result<_>>().map(Self)
+    pub(crate) fn register_with(mut self, worker: &WorkerSlot) -> io::Result<Self> {
+        for upstream in &mut self.0 {
+            if let Some(transport) = upstream.state.take_open() {
+                upstream.state = State::Open(transport.with_socket(|socket| worker.register(socket))?);
+            }
+        }
+        Ok(self)
+    }
+
+    /// Whether closing them would give up a write.
+    pub(crate) fn have_unanswered_write(&self) -> bool {
+        self.0.iter().any(|upstream| upstream.output.has_unanswered_write())
     }
 
     /// The broker of a connection, by its position.

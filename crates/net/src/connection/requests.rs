@@ -80,10 +80,12 @@ impl Connection {
     }
 
     /// Whether everything that the client sent before it closed has been delivered to brokers. Clients close at once
-    /// after requests without a response that matters: a Produce with acks=0, or LeaveGroup.
+    /// after requests without a response that matters: a Produce with acks=0, or LeaveGroup. Other writes count when they are answered,
+    /// because until then a close discards them.
     pub(super) fn is_delivered(&self) -> bool {
         let more = input::missing(&self.input) == 0 && !self.session.is_receiving();
-        !more && !self.session.is_routing() && self.upstreams.queued() == 0
+        let is_sent = !more && !self.session.is_routing() && self.upstreams.queued() == 0;
+        is_sent && !self.upstreams.have_unanswered_write()
     }
 
     /// Passes requests to the session as long as it accepts them: large ones in parts, others when they are complete.

@@ -6,6 +6,10 @@ use pointsman_socket::Transport;
 use pointsman_wire::ApiKey;
 use std::{collections::VecDeque, io, task::Context};
 
+/// The requests that repeat or undo something if they arrive after their retry.
+const WRITES: [ApiKey; 4] =
+    [ApiKey::PRODUCE, ApiKey::OFFSET_COMMIT, ApiKey::TXN_OFFSET_COMMIT, ApiKey::END_TXN];
+
 /// A request, or a piece of a large one.
 struct Piece {
     /// The API of the request, if this is its first piece.
@@ -21,6 +25,10 @@ pub(super) struct Requests {
     released: usize,
     /// Bytes of the last request that have been neither queued nor spliced.
     missing: usize,
+    /// The responses that are still to come.
+    unanswered: usize,
+    /// How many of them it takes to answer the last of the [`WRITES`]. At most `unanswered`.
+    until_written: usize,
 }
 
 impl Requests {
@@ -32,9 +40,24 @@ impl Requests {
         } else if self.released == self.pieces.len() {
             self.released += 1;
         }
+        self.unanswered += usize::from(answered);
+        if answered && begins.is_some_and(|key| WRITES.contains(&key)) {
+            self.until_written = self.unanswered;
+        }
         self.note_passed(frame.len());
         self.pieces.push_back(Piece { begins, answered });
         self.bytes.push(frame);
+    }
+
+    /// The next response has arrived.
+    pub(super) fn note_answer(&mut self) {
+        self.unanswered = self.unanswered.saturating_sub(1);
+        self.until_written = self.until_written.saturating_sub(1);
+    }
+
+    /// Whether a write still waits for its response.
+    pub(super) fn has_unanswered_write(&self) -> bool {
+        self.until_written > 0
     }
 
     /// Notes that more bytes of the last request are on their way.

@@ -121,3 +121,36 @@ async fn a_login_that_began_with_older_credentials_does_not_prove_new_ones() {
     assert!(upstream.poll_read(true, &mut cx).is_pending());
     assert!(upstream.take_login().is_some());
 }
+
+/// How the broker's end of a connection ends when it is dropped after these requests and so many responses.
+async fn end_after(requests: &[(ApiKey, bool)], responses: usize) -> Result<(), io::ErrorKind> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let (near, far) =
+        tokio::join!(TcpStream::connect(listener.local_addr().expect("bound")), listener.accept());
+    let (near, (mut broker, _)) = (near.expect("connects"), far.expect("accepts"));
+    let opened = Opened { transport: Transport::Plain(near), lifetime: None, renaming: None };
+    let mut upstream = Upstream::new(PEER, Box::pin(async { Ok(opened) }), false, None);
+    for (key, answered) in requests {
+        upstream.push(request(*key, 10, *answered)).expect("queued");
+    }
+    round(&mut upstream, 0);
+    for _ in 0..responses {
+        upstream.take_response(0).expect("no renamer");
+    }
+    drop(upstream);
+    broker.read_to_end(&mut Vec::new()).await.map(drop).map_err(|error| error.kind())
+}
+
+#[tokio::test]
+async fn a_connection_is_reset_if_a_write_lacks_its_answer() {
+    let (write, read) = ((ApiKey::PRODUCE, true), (ApiKey::FETCH, true));
+
+    assert_eq!(end_after(&[write], 0).await, Err(io::ErrorKind::ConnectionReset));
+    assert_eq!(end_after(&[read, write], 1).await, Err(io::ErrorKind::ConnectionReset));
+}
+
+#[tokio::test]
+async fn a_connection_closes_in_order_after_answered_writes_and_those_without_acknowledgement() {
+    assert_eq!(end_after(&[(ApiKey::PRODUCE, true), (ApiKey::FETCH, true)], 1).await, Ok(()));
+    assert_eq!(end_after(&[(ApiKey::PRODUCE, false)], 0).await, Ok(()));
+}
