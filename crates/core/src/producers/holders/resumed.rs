@@ -134,6 +134,23 @@ impl Table {
         self.alias(client.id, term).filter(|(epoch, _)| *epoch == client.epoch)?.1.begun_in(partition)
     }
 
+    /// Before producers are forgotten: an alias outlasts that, so it takes the sequence numbers that were chosen under it since the replay.
+    /// All peers have had each of them before its first batch went on.
+    pub(super) fn keep_bases(&mut self) {
+        for (id, holder) in &self.producers {
+            let Renewal::Done(term, here) = holder.renewal else { continue };
+            let Some((epoch, alias)) = self.aliases.get_mut(&term).and_then(|aliases| aliases.get_mut(id))
+            else {
+                continue;
+            };
+            if (*epoch, alias.producer) == (holder.epoch, (here.id, here.epoch)) {
+                let mut begun = BTreeMap::from_iter(std::mem::take(&mut alias.begun));
+                begun.extend(holder.begun.clone());
+                alias.begun = Vec::from_iter(begun);
+            }
+        }
+    }
+
     /// How the cluster of a term knows a producer.
     pub(super) fn upstream(&self, client: Identity, ids: ProducerIds) -> Identity {
         let own = Identity { id: ids.upstream(client.id), ..client };
@@ -200,5 +217,23 @@ mod tests {
             assert_eq!(sent.map(|(there, sequence)| (there.id, sequence)), expected);
             assert_eq!(holders.open_in(7), Some(2));
         }
+    }
+
+    #[test]
+    fn sequence_numbers_that_began_after_a_replay_go_on_when_the_fleet_forgets_its_producers() {
+        let (holders, client, topic) = (Holders::default(), (7, 0), Arc::<str>::from("a"));
+        holders.holds("sink", client.into(), Now::from_secs(60), Now::ZERO);
+        holders.opened(client.into(), 0, Now::ZERO);
+        let [source, target] = [client, (70, 0)].map(|producer| Alias { producer, begun: Vec::new() });
+        let open =
+            ReplayedTransaction { name: "sink".into(), client, timeout_ms: 0, until_ms: 0, source, target };
+        holders.resume(2, (ReplayStage::Accepted, vec![open]), Now::ZERO);
+        let send =
+            |sequence| holders.batch(client.into(), sequence, false, (&topic, 0), 2).map(|sent| sent.1);
+        assert_eq!(send(9), Some(0));
+
+        holders.forget_all(crate::fleet::lockstep::Scope::Fleet);
+
+        assert_eq!(send(10), Some(1));
     }
 }

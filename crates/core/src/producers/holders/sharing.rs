@@ -188,6 +188,7 @@ impl Table {
     }
 
     fn begin_era(&mut self, era: u64) {
+        self.keep_bases();
         (self.producers, self.names, self.bytes, self.moved) = Default::default();
         self.era = era;
         self.send_for_all(&Change::Era);
