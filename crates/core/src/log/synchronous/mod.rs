@@ -110,6 +110,12 @@ impl Synchronous {
         self.copy.synchronous.refuses && (self.in_sync.is_empty() || self.unprotected.contains_key(topic))
     }
 
+    /// Whether open transactions may go on although writes are refused. A standby that joins waits for the end of some of them.
+    /// Their commits are still not acknowledged.
+    pub fn lets_transactions_end(&self) -> bool {
+        self.in_sync.is_empty() && !self.awaited.is_empty()
+    }
+
     /// The marks of the standbys that answers wait for.
     pub fn awaited_marks(&self) -> impl Iterator<Item = &Arc<Marks>> {
         self.awaited.iter().filter_map(|standby| self.marks.get(standby))

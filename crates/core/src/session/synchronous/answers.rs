@@ -114,7 +114,10 @@ impl Session {
         let scan = &self.exchange_of(id).ok_or(Unchecked::Unplaced)?.scan;
         let timeout = synchronous.copy.synchronous.timeout;
         let until = now + if Rule::Decision.holds() { timeout + SYNC_DECISION } else { timeout / 2 };
-        let needs_standby = key == ApiKey::PRODUCE || entry.committer.is_some();
+        // Only the commit of a transaction promises its batches.
+        let is_spared =
+            synchronous.lets_transactions_end() && scan.partitions.iter().all(|batch| batch.transactional);
+        let needs_standby = (key == ApiKey::PRODUCE && !is_spared) || entry.committer.is_some();
         let mut held = Held { term: synchronous.term, since: now, until, needs_standby, ..Held::default() };
         let reading = Reading { session: self, synchronous: &synchronous, cx: &cx, answer: &answer };
         match key {

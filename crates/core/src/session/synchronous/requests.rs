@@ -78,7 +78,10 @@ impl Session {
             .iter_mut()
             .filter(|batch| batch.refused.is_none() && may_cover(synchronous, &topics[batch.topic]))
         {
-            if synchronous.refuses_topic(topics[batch.topic].name.as_deref().unwrap_or_default()) {
+            let topic = topics[batch.topic].name.as_deref().unwrap_or_default();
+            let is_spared = batch.transactional && synchronous.lets_transactions_end();
+            if synchronous.refuses_topic(topic) && (!is_spared || synchronous.unprotected.contains_key(topic))
+            {
                 batch.refused = NonZero::new(NOT_ENOUGH_REPLICAS);
             }
             // The commit of a transaction waits for its batches.
