@@ -37,6 +37,7 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
         differs: if name == "proxy-2" { vec![routes()] } else { Vec::new() },
         connections: 1,
         clusters: [("primary".into(), Standing::Lost), ("secondary".into(), Standing::Quorum)].into(),
+        cut_off_from: if name == "proxy-2" { vec!["primary".into()] } else { Vec::new() },
     };
     status::FleetStatus {
         instance: "proxy-1".into(),

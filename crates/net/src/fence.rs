@@ -19,7 +19,8 @@ pub type TimedPermit = (Arc<Permit>, fn() -> Now);
 
 /// The end of a connection whose instance has no permit.
 pub(crate) fn no_permit() -> Close {
-    Close { reason: CloseReason::NoCluster, detail: "this instance has no lease in etcd".into() }
+    let detail = "this instance has no lease in etcd, or leaves its clients to other instances";
+    Close { reason: CloseReason::NoCluster, detail: detail.into() }
 }
 
 /// The entry of one connection. It is removed when this is dropped.

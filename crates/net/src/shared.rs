@@ -40,7 +40,7 @@ impl Shared {
     /// What connections may do now.
     #[inline]
     pub(crate) fn permission(&self) -> Permission {
-        self.permit.as_ref().map_or(Permission::Serve(0), |(permit, clock)| permit.at(clock()))
+        self.permit.as_ref().map_or(Permission::Serve(0), |(permit, clock)| permit.for_clients(clock()))
     }
 
     pub(crate) fn now(&self) -> Now {

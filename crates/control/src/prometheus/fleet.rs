@@ -18,6 +18,16 @@ pub(super) const BEHIND: Family = family(
         sample(i, p, |fleet| count(fleet.instances.iter().filter(|instance| instance.behind).count()));
     },
 );
+pub(super) const CUT_OFF: Family = family(
+    "pointsman_fleet_instances_cut_off",
+    "gauge",
+    "Instances that miss a cluster which others reach.",
+    |i, p| {
+        sample(i, p, |fleet| {
+            count(fleet.instances.iter().filter(|one| !one.cut_off_from.is_empty()).count())
+        });
+    },
+);
 pub(super) const DIFFERS: Family = family(
     "pointsman_fleet_configuration_differs",
     "gauge",

@@ -127,6 +127,7 @@ pub const FAMILIES: &[Family] = &[
     }),
     fleet::INSTANCES,
     fleet::BEHIND,
+    fleet::CUT_OFF,
     fleet::DIFFERS,
     fleet::ROUTING_PENDING,
     fleet::HAS_LEASE,

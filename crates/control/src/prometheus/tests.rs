@@ -36,6 +36,7 @@ fn a_full_status_is_shown() {
         "pointsman_state_write_failures_total 3",
         "pointsman_generation 7",
         "pointsman_fleet_instances_behind 1",
+        "pointsman_fleet_instances_cut_off 1",
         "pointsman_fleet_configuration_differs{fleet_instance=\"proxy-2\",virtual_cluster=\"main\",part=\"routes\"} 1",
         "pointsman_fleet_is_leader 1",
         "pointsman_cluster_quorum{cluster=\"primary\"} 0",

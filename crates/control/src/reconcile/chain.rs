@@ -388,6 +388,9 @@ impl Chain {
                     worst.map(|found| format!(": {found}")).unwrap_or_default()
                 )
             }
+            Reason::QuorumLost if self.is_outvoted(&from, clusters) => {
+                format!("{from} lost quorum for most instances, although the leader reaches it")
+            }
             Reason::QuorumLost => format!("{from} lost quorum: {}", health(&from)),
             Reason::QuorumBack => format!("{to} has quorum: {}", health(&to)),
             Reason::Failback => {
@@ -402,6 +405,13 @@ impl Chain {
             }
             Reason::Behind => format!("{to} stays active: the other cluster lacked records of it"),
         }
+    }
+
+    /// Whether the fleet has given up a cluster that has quorum by this instance's probes.
+    fn is_outvoted(&self, cluster: &str, clusters: &[ClusterMonitor]) -> bool {
+        let own = clusters.iter().find(|own| *own.config.name == *cluster);
+        self.machine.standing(cluster) == Standing::Lost
+            && own.is_some_and(|own| own.health.verdict().quorum())
     }
 
     /// Copies the positions of groups for the state that is stored next. With identical offsets nothing depends on them.

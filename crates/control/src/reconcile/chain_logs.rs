@@ -2,6 +2,7 @@
 
 mod borrowed;
 mod commits;
+pub(super) mod complaints;
 mod deletions;
 mod in_sync;
 mod kept;

@@ -15,7 +15,7 @@ use crate::state::chain_id::ChainId;
 use pointsman_core::{
     Now,
     config::Config,
-    fleet::{ChainReport, Report},
+    fleet::{ChainReport, Reach, Report},
     log::migration::holder_name,
     snapshot::ChainIndex,
 };
@@ -70,6 +70,18 @@ impl Context<'_> {
     /// The other registered instances.
     pub(super) fn others(&self) -> impl Iterator<Item = (&Arc<str>, &Report)> {
         others(self.fleet)
+    }
+
+    /// Who reaches which cluster; `None`: this instance is alone, or another one runs a release without a decider.
+    pub(super) fn reach(&self) -> Option<Reach<'_>> {
+        self.fleet?.member.reach()
+    }
+
+    /// Whether this instance seems to miss a cluster that others reach, and the check of that has not ended.
+    pub(super) fn may_be_cut_off(&self, cluster: &str) -> bool {
+        self.fleet
+            .zip(self.reach())
+            .is_some_and(|(fleet, reach)| reach.is_in_doubt(fleet.member.name(), cluster))
     }
 
     pub(super) fn is_stored(&self, generation: u64) -> bool {

@@ -117,6 +117,7 @@ impl Handover {
             | Fact::Missed(_)
             | Fact::Overdue(..)
             | Fact::TopicOverdue(..)
+            | Fact::Waited(..)
             | Fact::Copied(..) => {}
             Fact::Failed(_) | Fact::Superseded(_) => self.order_guard.learn(fact, now),
             Fact::InDoubt(producer) => self.commits.asked(*producer),

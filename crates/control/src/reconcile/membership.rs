@@ -11,8 +11,8 @@ use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
     fleet::{
-        Addressee, Answer, ChainReport, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress,
-        Report, facts::Fact, lockstep::Pace,
+        Addressee, Answer, ChainReport, Checker, DifferingPart, Digests, Inbox, Lease, Member, Permit,
+        Progress, Report, facts::Fact, lockstep::Pace,
     },
     observe::status::{FailsafeStatus, FleetStatus, InstanceStatus},
     snapshot::Snapshot,
@@ -57,6 +57,12 @@ pub(super) struct Fleet {
     pub(super) wake_at: Now,
     /// By the index of the chain.
     pub(super) chains: Vec<ChainNotes>,
+    /// For each cluster of a chain with replication.
+    pub(super) checkers: BTreeMap<Arc<str>, Checker>,
+    /// It is cut off from a cluster that its clients need, and another instance could serve them all. So their waits say nothing of a standby.
+    pub(super) is_replaceable: bool,
+    /// Why this instance leaves its clients to the others. While it is set, so is that of the permit.
+    pub(super) aside: Option<String>,
     pub(super) relay: Relay,
     pub(super) commands: Commands,
     pub(super) traffic: TrafficNotes,
@@ -215,9 +221,11 @@ impl Fleet {
 
     /// Whether it does the leader's work that needs no decision, because the fleet serves without etcd.
     pub(super) fn is_deputy(&self) -> bool {
+        let lacking =
+            |name: &&Arc<str>| self.member.reach().map_or(0, |reach| reach.cut_off_from(name).len());
         self.member.lease() == Lease::Failsafe
             && self.member.is_cut_off()
-            && self.member.view().instances.keys().next() == Some(self.member.name())
+            && self.member.view().instances.keys().min_by_key(lacking) == Some(self.member.name())
     }
 
     /// Why this instance has no permit or no leader, if that is known.
@@ -277,6 +285,10 @@ impl Fleet {
 
     pub(super) fn status(&self) -> FleetStatus {
         let view = self.member.view();
+        let cut_off_from = |name: &str| {
+            self.member.reach().into_iter().flat_map(|reach| reach.cut_off_from(name)).cloned().collect()
+        };
+        let refusal = self.migrations.conflict.clone().or_else(|| self.aside.clone());
         let instances = view.instances.iter().map(|(name, report)| InstanceStatus {
             name: name.clone(),
             version: report.version.clone(),
@@ -286,6 +298,7 @@ impl Fleet {
             differs: view.differences(report),
             connections: report.connections,
             clusters: report.clusters.iter().map(|(name, vote)| (name.clone(), vote.standing)).collect(),
+            cut_off_from: cut_off_from(name),
         });
         FleetStatus {
             instance: self.member.name().clone(),
@@ -296,8 +309,8 @@ impl Fleet {
             failsafe: self.failsafe_status(),
             lockstep: self.steps.as_ref().map(|_| self.figures.pace),
             generation: view.generation,
-            problem: self.problem().or_else(|| self.migrations.conflict.clone()),
-            conflict: self.migrations.conflict.clone(),
+            problem: self.problem().or_else(|| refusal.clone()),
+            conflict: refusal,
             waited_out_total: self.figures.waited_out,
             facts_dropped_total: self.journals.values().map(|journal| journal.dropped()).sum(),
             routing: self.routing.pending(&self.member, &self.digests),

@@ -6,7 +6,7 @@ use pointsman_core::{
     limits::SETTLE_WAIT,
     log::{
         Topics,
-        settings::{APPEND_TIME, TIMESTAMP_TYPE},
+        settings::{APPEND_TIME, Ledger, TIMESTAMP_TYPE},
     },
 };
 use std::{sync::Arc, time::Duration};
@@ -16,23 +16,22 @@ use tokio::time::{sleep, timeout};
 const AT_ONCE: usize = 2_000;
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// Records the change in the ledgers of a move, and returns the work. The copy has to end first.
+/// The topics whose copy on a cluster needs it back, each with its ledger.
+pub(crate) fn lacking_append_time(target: &Side, stored: &Topics) -> Vec<(Arc<str>, Ledger)> {
+    let (mut all, topology) = (stored.ledgers_with(APPEND_TIME), target.cluster.topology.load());
+    all.retain(|(topic, ledger)| {
+        ledger.wanted(TIMESTAMP_TYPE) == Some(APPEND_TIME)
+            && ledger.knows(target.id)
+            && topology.topics.contains_key(topic)
+    });
+    all
+}
+
+/// Gives it to these topics. The copy has to end first.
 pub(crate) fn restore_append_time(
     target: Side,
-    stored: &mut Topics,
+    topics: Vec<Arc<str>>,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let (mut topics, topology) = (Vec::new(), target.cluster.topology.load());
-    for (topic, before) in stored.ledgers_with(APPEND_TIME) {
-        if before.wanted(TIMESTAMP_TYPE) == Some(APPEND_TIME)
-            && before.knows(target.id)
-            && topology.topics.contains_key(&topic)
-        {
-            let mut after = before.clone();
-            after.note_write(target.id, TIMESTAMP_TYPE, APPEND_TIME);
-            stored.replace_ledger(&topic, Some(&before), &after);
-            topics.push(topic);
-        }
-    }
     Box::pin(async move {
         let mut fault = target.transient("a broker does not answer");
         let written = async {

@@ -222,7 +222,11 @@ impl Lane {
         self.is_behind = bytes >= share / 2;
         if !self.is_awaited() {
             // One instance copies all topics with transactions, so they have the rate of all.
-            let shares = if self.kind.is_transactional { self.link.view().share.instances() } else { 1 };
+            let shares = if self.kind.is_transactional {
+                self.link.view().share.instances(self.link.target.id)
+            } else {
+                1
+            };
             self.link.pace(bytes / usize::try_from(shares).unwrap_or(1)).await;
             self.check();
         }

@@ -4,7 +4,7 @@ pub(super) use super::partition::{Owner, Partition};
 pub(super) use crate::kafka::{Fault, Side};
 
 use super::refusals::Refusals;
-pub(crate) use super::requests::{Change, CommitNews, Cut, Hold, LedgerChange, Request, Vote};
+pub(crate) use super::requests::{Change, CommitNews, Cut, Hold, LedgerChange, Overdue, Request, Vote};
 use crate::{clock::Clock, tasks::Tasks};
 use pointsman_core::{
     Now, TopicPartition,
@@ -267,6 +267,11 @@ impl Link {
         }
     }
 
+    /// Reports a wait.
+    pub(super) fn complain(&self, overdue: Overdue) {
+        self.vote(Vote::Overdue(overdue));
+    }
+
     pub(super) fn is_in_sync(&self) -> bool {
         self.view().synchronous.as_ref().is_some_and(|present| present.in_sync.contains(&self.target.id))
     }
@@ -406,8 +411,11 @@ impl Link {
                 && (view.wants)(&log.0)
         };
         // One process has to have all of a transaction.
-        let is_own =
-            if self.is_transactional(&log.0) { view.share.has_commits() } else { view.share.has(log) };
+        let is_own = if self.is_transactional(&log.0) {
+            view.share.has_commits()
+        } else {
+            view.share.has(self.target.id, log)
+        };
         match view.share.leads {
             true => is_own || self.now() < of.taken_until || of.memory.needs_audit || !is_steady(),
             false => is_own && is_steady(),
@@ -454,7 +462,7 @@ impl Link {
     /// This instance's part of the bytes per second.
     pub(super) fn rate(&self) -> Option<u64> {
         let view = self.view();
-        view.rate.map(|rate| rate.get().div_ceil(view.share.instances()))
+        view.rate.map(|rate| rate.get().div_ceil(view.share.instances(self.target.id)))
     }
 
     /// The copy of a partition has got this far without a fault.

@@ -56,9 +56,11 @@ mod timeouts;
 mod topics;
 pub(crate) mod verify;
 
-pub(crate) use append_time::restore_append_time;
+pub(crate) use append_time::{lacking_append_time, restore_append_time};
 pub(crate) use journal::{Recovered, Recovery};
-pub(crate) use link::{Around, Change, CommitNews, Cut, Hold, LedgerChange, Producers, Request, View, Vote};
+pub(crate) use link::{
+    Around, Change, CommitNews, Cut, Hold, LedgerChange, Overdue, Producers, Request, View, Vote,
+};
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 

@@ -46,12 +46,21 @@ pub(crate) enum Vote {
     Await(oneshot::Sender<u64>),
     /// It has all that was answered before this generation.
     InSync(u64, oneshot::Sender<u64>),
+    /// Answers have waited for the timeout. The cause may lie elsewhere, so it leaves only if the leader finds none. The copier repeats this.
+    Overdue(Overdue),
     /// Answers are not to wait for it, for this reason.
     Behind(String),
     /// The same for the answers about these topics. If they are too many, the whole standby leaves.
     TopicsBehind(BTreeMap<Arc<str>, String>),
     /// A step of these topics back into sync.
     Topics(Vec<Arc<str>>, log::synchronous::TopicInput, oneshot::Sender<u64>),
+}
+
+/// What has waited too long for a standby, with the reason.
+#[derive(Debug)]
+pub(crate) enum Overdue {
+    Standby(String),
+    Topics(BTreeMap<Arc<str>, String>),
 }
 
 /// Produces are held until this is dropped. A write in flight is waited for, or a client's newer value could precede it.

@@ -2,30 +2,47 @@
 //!
 //! Two instances may copy a partition for a moment. Sequences and the check of each offset cover that.
 
-use pointsman_core::TopicPartition;
+use pointsman_core::{TopicPartition, log::ClusterId};
 use pointsman_wire::crc::crc32c;
+use std::{collections::BTreeMap, sync::Arc};
 
-/// The instances that copy a chain.
+/// This instance's part in the copies of a chain.
 #[derive(Debug, Clone)]
 pub(crate) struct Share {
-    /// Checksums of their names.
-    own: u32,
-    others: Vec<u32>,
+    /// By standby. Without an entry this instance copies all.
+    copiers: BTreeMap<ClusterId, Copiers>,
     /// Only the leader changes places, delivers late records, and copies commits and deletions.
     pub(super) leads: bool,
     /// It copies commits while the fleet serves without etcd, and so has no leader.
     is_deputy: bool,
 }
 
+/// The checksums of the names of the instances that copy to one standby.
+#[derive(Debug, Clone)]
+struct Copiers {
+    /// `None`: this instance is none of them, because it is cut off from a cluster.
+    own: Option<u32>,
+    others: Vec<u32>,
+}
+
 impl Share {
     pub(crate) fn alone() -> Self {
-        Self { own: 0, others: Vec::new(), leads: true, is_deputy: false }
+        Self { copiers: BTreeMap::new(), leads: true, is_deputy: false }
     }
 
-    pub(crate) fn new<'a>(own: &str, others: impl Iterator<Item = &'a str>, leads: bool) -> Self {
+    /// `copiers`: their names for each standby.
+    pub(crate) fn new(
+        own: &str,
+        copiers: impl Iterator<Item = (ClusterId, Vec<Arc<str>>)>,
+        leads: bool,
+    ) -> Self {
+        let checksum = |name: &Arc<str>| crc32c(name.as_bytes());
+        let checksums = |names: Vec<Arc<str>>| Copiers {
+            own: names.iter().find(|name| ***name == *own).map(checksum),
+            others: names.iter().filter(|name| ***name != *own).map(checksum).collect(),
+        };
         Self {
-            own: crc32c(own.as_bytes()),
-            others: others.map(|name| crc32c(name.as_bytes())).collect(),
+            copiers: copiers.map(|(standby, names)| (standby, checksums(names))).collect(),
             leads,
             is_deputy: false,
         }
@@ -39,17 +56,20 @@ impl Share {
         self.leads || self.is_deputy
     }
 
-    pub(super) fn instances(&self) -> u64 {
-        self.others.len() as u64 + 1
+    /// The number of instances that copy to a standby, and at least 1.
+    pub(super) fn instances(&self, standby: ClusterId) -> u64 {
+        let count = |copiers: &Copiers| copiers.others.len() as u64 + u64::from(copiers.own.is_some());
+        self.copiers.get(&standby).map_or(1, count).max(1)
     }
 
     /// All releases must compute the same.
-    pub(super) fn has(&self, (topic, index): &TopicPartition) -> bool {
+    pub(super) fn has(&self, standby: ClusterId, (topic, index): &TopicPartition) -> bool {
+        let Some(Copiers { own, others }) = self.copiers.get(&standby) else { return true };
         let weight = |instance: u32| {
             mix(mix(u64::from(instance) << 32 | u64::from(crc32c(topic.as_bytes())))
                 ^ u64::from(index.cast_unsigned()))
         };
-        self.others.iter().all(|other| weight(*other) <= weight(self.own))
+        own.is_some_and(|own| others.iter().all(|other| weight(*other) <= weight(own)))
     }
 }
 
@@ -63,8 +83,12 @@ mod tests {
     use super::*;
 
     fn owners(all: &[&'static str], index: i32) -> Vec<&'static str> {
-        let share = |own: &str| Share::new(own, all.iter().copied().filter(|other| *other != own), false);
-        all.iter().copied().filter(|own| share(own).has(&("orders".into(), index))).collect()
+        let copiers = Vec::from_iter(all.iter().copied().map(Arc::from));
+        let share = |own: &str| Share::new(own, [(ClusterId(1), copiers.clone())].into_iter(), false);
+        ["a", "b", "c"]
+            .into_iter()
+            .filter(|own| share(own).has(ClusterId(1), &("orders".into(), index)))
+            .collect()
     }
 
     #[test]

@@ -80,10 +80,13 @@ pub enum Fact {
     CommitsCopied(u16, u64),
     /// Replication: a standby has missed a deletion or a reset of offsets.
     Missed(Correction),
-    /// Synchronous replication: in this term this standby keeps answers waiting for too long, for this reason.
+    /// Synchronous replication: in this term answers are not to wait for this standby, for this reason.
     Overdue(u32, u16, Box<str>),
     /// The same for the answers about one topic.
     TopicOverdue(u32, u16, Arc<str>, Box<str>),
+    /// Synchronous replication: in this term answers have waited too long for this standby, perhaps only those about one topic. The leader
+    /// [looks for the cause](super::Inquiry).
+    Waited(u32, u16, Option<Arc<str>>, Box<str>),
     /// Synchronous replication, at a failover: the last batches of a producer that may have reached a standby.
     Copied(BatchSource, Vec<CopiedBatch>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
@@ -319,6 +322,7 @@ impl Fact {
             Self::Missed(correction) => correction.bytes(),
             Self::Overdue(.., why) => FACT_BYTES + why.len(),
             Self::TopicOverdue(.., topic, why) => FACT_BYTES + topic.len() + why.len(),
+            Self::Waited(.., topic, why) => FACT_BYTES + topic.as_deref().map_or(0, str::len) + why.len(),
             Self::Copied((.., (topic, _)), batches) => FACT_BYTES + topic.len() + size_of_val(&batches[..]),
             Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
             Self::Passed((_, name, _), _)

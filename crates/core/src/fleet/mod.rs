@@ -15,6 +15,7 @@
 mod activity;
 mod admission;
 pub mod channel;
+mod decider;
 mod digests;
 pub mod facts;
 mod failsafe;
@@ -28,12 +29,14 @@ mod slots;
 mod tests;
 
 pub use activity::{Activity, Copying, InUse};
+pub use decider::{Assignment, Case, Checker, Inquiry, Reach, Verdict};
 pub use digests::{DifferingPart, Digests};
 pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
 pub use report::{
-    Answer, AvailabilityVote, ChainReport, Forwarded, Outcome, Progress, Report, RoutingReport, Vote,
+    Answer, AvailabilityVote, ChainReport, Contact, Finding, Forwarded, Outcome, Progress, Report,
+    RoutingReport, Vote,
 };
 pub use roster::{Basis, Peer, PeerId, PeerSet, Roster, RosterChange};
 pub use slots::deal;
@@ -191,6 +194,12 @@ impl Member {
         &self.view
     }
 
+    /// Who reaches which cluster by that view; `None`: an instance runs a release without a decider.
+    pub fn reach(&self) -> Option<Reach<'_>> {
+        let leader = self.view.leader.as_ref().map(|leader| &*leader.instance);
+        Reach::of(&self.view.instances, leader, self.decide)
+    }
+
     /// Notes the time. A gap of more than [`FLEET_PAUSE`] between two calls means that the process was paused: etcd may have been well
     /// meanwhile, so earlier failures no longer count.
     pub fn tick(&mut self, now: Now) {
@@ -315,7 +324,8 @@ impl Member {
     }
 
     /// Whether this instance should lead if nobody does. It should not if another one knows a newer state than etcd, as after a restore of
-    /// etcd, or has more chains, as during the rollout of a new virtual cluster. It must not if the roster excludes it.
+    /// etcd, or has more chains, as during the rollout of a new virtual cluster, or reaches more of the clusters. It must not if the roster
+    /// excludes it.
     pub fn is_eligible(&self) -> bool {
         // Others can report a chain that the leader has just added before the leader does.
         let is_outdated = self.view.leader.as_ref().is_some_and(|leader| leader.instance == self.name)
@@ -324,9 +334,17 @@ impl Member {
             (report.confirmed.max(self.view.generation), if is_outdated { 0 } else { report.chains.len() })
         };
         let own = self.view.instances.get(&self.name).map(rank);
+        let roster = self.failsafe.roster();
+        let chains = self.view.instances.get(&self.name).map_or(0, |own| own.chains.len());
+        let may_lead = |other: &Report| {
+            let is_admitted =
+                roster.is_empty() || other.peer.as_ref().is_some_and(|peer| roster.has(peer.id));
+            is_admitted && Some(rank(other)) == own && other.chains.len() >= chains
+        };
         self.failsafe.admission.may_lead()
             && own.is_some()
             && own == self.view.instances.values().map(rank).max()
+            && !self.reach().is_some_and(|reach| reach.has_better_leader(&self.name, may_lead))
     }
 
     /// Whether no instance with a permit serves with a generation older than this one any more.

@@ -20,6 +20,8 @@ pub struct Permit {
     latest: AtomicU64,
     losses: AtomicU64,
     refuses: AtomicBool,
+    /// Clients are to use other instances. The permit goes on, and with it the copies that this instance can make.
+    is_aside: AtomicBool,
     /// With peers: what they must have before a connection sends its results.
     pub updates: OnceLock<Arc<Updates>>,
 }
@@ -45,6 +47,17 @@ impl Permit {
         } else {
             Permission::Wait
         }
+    }
+
+    /// The same for a client's connection.
+    #[inline]
+    pub fn for_clients(&self, now: Now) -> Permission {
+        if self.is_aside.load(SeqCst) { Permission::Refuse } else { self.at(now) }
+    }
+
+    /// Begins or ends to refuse clients that other instances can serve. Returns whether that has changed.
+    pub fn set_aside(&self, is_aside: bool) -> bool {
+        self.is_aside.swap(is_aside, SeqCst) != is_aside
     }
 
     /// How many gaps were longer than [`LOST_LEASE`].

@@ -41,6 +41,9 @@ pub struct Report {
     pub connections: u64,
     /// What its probes say, by cluster.
     pub clusters: BTreeMap<Arc<str>, Vote>,
+    /// By cluster of a chain with replication; `None`: its release has no [decider](super::Reach).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contacts: Option<BTreeMap<Arc<str>, Contact>>,
     /// With `scope: broker`: what its probes say of the broker of each slot, by cluster.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub brokers: BTreeMap<Arc<str>, Vec<Standing>>,
@@ -145,6 +148,32 @@ pub struct Vote {
     pub standing: Standing,
     /// The highest leader epoch that the instance's clients may have seen.
     pub max_epoch: i32,
+}
+
+/// Whether an instance reaches a cluster now. Unlike its [`Vote`], this waits out no stall.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Contact {
+    /// The last probes of a quorum of brokers have succeeded.
+    pub reaches: bool,
+    /// A chain is active there, or was before its fence.
+    pub is_active: bool,
+    /// The highest check that the instance has begun or read.
+    pub asked: u64,
+    /// `reaches` comes from probes that began after it had read this check.
+    pub answered: u64,
+    /// The newest one that it has made or read.
+    pub finding: Finding,
+}
+
+/// What a leader has concluded from a check of a cluster. Of two the greater one counts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Finding {
+    /// The number of that check.
+    pub check: u64,
+    /// The instances that miss the cluster while others reach it.
+    pub cut_off: BTreeSet<Arc<str>>,
 }
 
 /// How far the clients of an instance are with a planned switch.

@@ -62,6 +62,7 @@ mod span;
 pub mod standby;
 mod standing;
 mod switch;
+pub mod switchover;
 pub mod synchronous;
 mod table;
 mod tails;

@@ -1,5 +1,6 @@
 //! Which standbys of a chain with `replication: synchronous` are in sync.
 
+use super::complaints::{Complaint, Complaints};
 use crate::clock::Clock;
 use pointsman_core::{
     config::CopyConfig,
@@ -22,6 +23,8 @@ pub(crate) struct SyncSet {
     pub(crate) lacks_journal: bool,
     /// Copiers that wait until all instances have a generation.
     pub(crate) confirming: Vec<(u64, oneshot::Sender<u64>)>,
+    /// Waits whose cause is not known yet.
+    pub(crate) complaints: Complaints,
     /// Standbys that have to leave, with the reason. One that was reported for another term does not.
     pub(crate) behind: BTreeMap<(ClusterId, u32), String>,
     /// The same for single topics.
@@ -54,7 +57,16 @@ impl SyncSet {
             self.left_ms = Some(Clock::unix_ms());
         }
         (self.confirming, self.behind, self.topics_behind, self.emptied, self.reasons) = Default::default();
+        self.complaints.open.clear();
         self.members = decided.into();
+    }
+
+    /// The standby of this term, or these topics of it, have to leave.
+    pub(crate) fn uphold(&mut self, key: (ClusterId, u32), Complaint { whole, topics, .. }: Complaint) {
+        self.behind.extend(whole.map(|why| (key, why)));
+        if !topics.is_empty() {
+            self.topics_behind.entry(key).or_default().extend(topics);
+        }
     }
 
     /// The standbys that were reported behind in this term, with the reason. It forgets all reports.

@@ -1,6 +1,6 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
-use super::ChainLogs;
+use super::{super::cluster::ClusterMonitor, ChainLogs};
 use crate::{
     kafka::Side,
     replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, View},
@@ -39,6 +39,8 @@ pub(crate) struct Copiers {
     pub(crate) replayed: Option<Replayed>,
     /// With the generation of its failover.
     pub(crate) recovery: Option<(u64, Recovery)>,
+    /// Why the last recovery has failed. It ends with that failover.
+    pub(crate) recovery_fault: Option<String>,
     /// The generation of the last failover that has done without one.
     pub(crate) unrecovered: Option<u64>,
     /// Copiers that wait until their changes of a generation are stored.
@@ -195,9 +197,20 @@ impl ChainLogs {
                 has_changed = true;
             }
         }
-        // The ids of these topics have to be stored with their places.
         self.compared.clear();
         has_changed
+    }
+
+    /// Follows each change of places, before that is stored. After a crash, only the ids show that a topic was created again meanwhile.
+    pub(in super::super) fn learn_ids(&mut self, clusters: &[ClusterMonitor]) {
+        if self.has_topics_of_move() {
+            return;
+        }
+        for cluster in clusters.iter().filter(|cluster| cluster.has_topics) {
+            if let Some(id) = self.id(&cluster.config.name).filter(|id| self.has_cluster(*id)) {
+                self.topics.learn(id, &cluster.shared.topology.load(), &self.logs);
+            }
+        }
     }
 
     /// Takes a replay with the places that hide it. Returns false if its fence has ended.

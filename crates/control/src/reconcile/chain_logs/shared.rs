@@ -1,6 +1,7 @@
 //! The logs of a chain on an instance of a fleet: what it copies from the stored state, and what it exchanges with the others.
 
 use super::{ChainLogs, JOINED_INTERVAL, LateRecords, borrowed::Borrowed};
+use crate::replication::Overdue;
 use pointsman_core::{
     Now,
     cluster::{Cluster, topology::Topology},
@@ -147,6 +148,13 @@ impl ChainLogs {
                     .entry((ClusterId(*standby), *term))
                     .or_default()
                     .insert(topic.clone(), why.to_string());
+            }
+            Fact::Waited(term, standby, topic, why) => {
+                let overdue = match topic {
+                    Some(topic) => Overdue::Topics([(topic.clone(), why.to_string())].into()),
+                    None => Overdue::Standby(why.to_string()),
+                };
+                self.sync.complaints.add(ClusterId(*standby), *term, overdue);
             }
             Fact::Copied(source, batches) => {
                 self.sync.recent.learn(source, batches);

@@ -1,7 +1,7 @@
 //! What the in-sync set makes of the votes of copiers. It sees only a [`Ballot`], and the chain carries out the [`VoteEffect`].
 
 use super::in_sync::SyncSet;
-use crate::replication::Vote;
+use crate::replication::{Overdue, Vote};
 use pointsman_core::{
     fleet::facts::Fact,
     log::{
@@ -30,6 +30,8 @@ pub(crate) struct Ballot<'a> {
     pub(crate) is_agreed: bool,
     /// All instances can except single topics.
     pub(crate) knows_partial_outages: bool,
+    /// All instances let the leader look for the cause of a wait.
+    pub(crate) has_decider: bool,
     /// Another instance decides.
     pub(crate) follows: bool,
     pub(crate) now_ms: u64,
@@ -53,6 +55,21 @@ impl SyncSet {
         let &Ballot { standby, term, now_ms, .. } = ballot;
         let overdue = |why: String| Fact::Overdue(term, standby.0, why.into());
         match (vote, ballot.scope) {
+            (Vote::Overdue(overdue), _) if !ballot.follows => {
+                self.complaints.add(standby, term, overdue);
+                VoteEffect::None
+            }
+            (Vote::Overdue(overdue), _) if ballot.has_decider => {
+                let fact = |topic, why: String| Fact::Waited(term, standby.0, topic, why.into());
+                VoteEffect::Report(match overdue {
+                    Overdue::Standby(why) => vec![fact(None, why)],
+                    Overdue::Topics(topics) => {
+                        topics.into_iter().map(|(topic, why)| fact(Some(topic), why)).collect()
+                    }
+                })
+            }
+            (Vote::Overdue(Overdue::Standby(why)), _) => self.on_vote(ballot, Vote::Behind(why)),
+            (Vote::Overdue(Overdue::Topics(topics)), _) => self.on_vote(ballot, Vote::TopicsBehind(topics)),
             (Vote::Behind(why), _) if ballot.follows => VoteEffect::Report(vec![overdue(why)]),
             (Vote::Behind(why), _) => {
                 self.behind.insert((standby, term), why);
@@ -133,6 +150,7 @@ mod tests {
         scope: Some(7),
         is_agreed: true,
         knows_partial_outages: true,
+        has_decider: true,
         follows: false,
         now_ms: 0,
     };
@@ -148,6 +166,19 @@ mod tests {
             assert_eq!(matches!(effect, VoteEffect::DecideAndConfirm(_)), expected);
             assert_eq!(set.members.awaited().next().is_some(), expected);
         }
+    }
+
+    #[test]
+    fn a_follower_reports_a_wait_in_the_words_that_its_leader_knows() {
+        let report = |has_decider| {
+            let ballot = Ballot { follows: true, scope: None, has_decider, ..LEADER };
+            match SyncSet::default().on_vote(&ballot, Vote::Overdue(Overdue::Standby("slow".into()))) {
+                VoteEffect::Report(facts) => facts,
+                _ => Vec::new(),
+            }
+        };
+        assert_eq!(report(true), [Fact::Waited(2, 1, None, "slow".into())]);
+        assert_eq!(report(false), [Fact::Overdue(2, 1, "slow".into())]);
     }
 
     #[test]

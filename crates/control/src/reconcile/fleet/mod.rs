@@ -11,6 +11,7 @@ mod lead;
 mod lockstep;
 mod peers;
 mod placements;
+mod reach;
 mod rerouting;
 mod routing;
 mod usage;
@@ -42,7 +43,7 @@ use pointsman_core::{
     config::{FleetConfig, OnStateLoss, name_of_slot},
     fleet::{ChainReport, Digests, Lease, Member, Permit, Report, Vote, facts::Fact},
 };
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Longest time between two rounds of the loop: urgent facts wait so long.
 pub(super) const TICK: Duration = Duration::from_millis(100);
@@ -82,6 +83,9 @@ impl Fleet {
             retry_at: Now::ZERO,
             wake_at: Now::ZERO,
             chains: Vec::new(),
+            checkers: BTreeMap::new(),
+            is_replaceable: false,
+            aside: None,
             relay: Relay::default(),
             commands: Commands::default(),
             traffic: TrafficNotes::default(),
@@ -228,6 +232,7 @@ impl Fleet {
 
     #[must_use]
     pub(super) fn update_lease(&mut self, local: &Local<'_>) -> Option<FleetEffect> {
+        self.update_aside(local);
         let lease = self.member.lease();
         if lease == Lease::Held {
             self.held_at = local.now();
@@ -327,7 +332,7 @@ impl Fleet {
         );
         let stored =
             self.commands.answers.iter().filter(|(_, (generation, _))| *generation <= self.state.generation);
-        let slot_hosts = self.config.advertise.clone().filter(|_| !self.is_leaving);
+        let slot_hosts = self.config.advertise.clone().filter(|_| !self.is_leaving && self.aside.is_none());
         let report = Report {
             version: env!("CARGO_PKG_VERSION").into(),
             peer: self.peers().map(|peers| peers.own().clone()),
@@ -338,6 +343,7 @@ impl Fleet {
             slot_hosts,
             connections: self.figures.connections,
             clusters: local.clusters.iter().map(|c| (c.config.name.clone(), vote(c))).collect(),
+            contacts: Some(self.contacts(local)),
             brokers: slot_votes(local),
             chains: chains.collect(),
             commands: self.relay.commands().collect(),

@@ -17,7 +17,9 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Chain {
     /// Why switches of a chain wait or are cancelled.
     pub(in super::super) fn switch_fault(&self, cx: &Context<'_>) -> Option<String> {
-        self.store_fault(cx).or_else(|| self.one_log.as_ref()?.fault.clone())
+        let logs = self.one_log.as_ref();
+        let own = logs.and_then(|logs| logs.copiers.recovery_fault.as_ref().or(logs.fault.as_ref()));
+        self.store_fault(cx).or_else(|| own.cloned())
     }
 
     /// The fault of the store, if switches of this chain depend on it. The leader of a fleet steps down instead.

@@ -52,6 +52,7 @@ impl Chain {
             logs.copiers
                 .recovery
                 .take_if(|(own, recovery)| !is_needed || *own != since || !recovery.has_permit());
+            logs.copiers.recovery_fault.take_if(|_| !is_needed);
         }
     }
 
@@ -123,9 +124,9 @@ impl Chain {
                 let why = format!("the journal cannot be replayed: {why}");
                 tracing::error!(
                     virtual_cluster = id.name(),
-                    "clients wait, because {why}; to go on without its records, turn copy.journal off"
+                    "clients wait, because {why}; turning copy.journal off ends the wait, and gives up the acknowledged transactions in it"
                 );
-                (logs.fault, logs.switch_at) = (Some(why.clone()), cx.now() + RETRY);
+                (logs.copiers.recovery_fault, logs.switch_at) = (Some(why.clone()), cx.now() + RETRY);
                 return self.revert_switch(cx, why);
             }
         };

@@ -175,13 +175,28 @@ impl Chain {
     /// How the instances divide a chain's partitions; `None`: nothing is copied yet, and one of them does not agree.
     pub(in super::super) fn share(&self, cx: &Context<'_>, logs: &Logs) -> Option<Share> {
         let Some(fleet) = cx.fleet else { return Some(Share::alone()) };
-        let copies = |report: &Report| report.copies_chain(self.id.name());
+        let name = self.id.name();
         let agrees = |report: &Report| {
-            copies(report) || (report.copies.is_some() && !report.chains.contains_key(self.id.name()))
+            report.copies_chain(name) || (report.copies.is_some() && !report.chains.contains_key(name))
         };
-        let others = cx.others().filter(|(_, report)| copies(report)).map(|(name, _)| &**name);
+        let copiers = |standby: &Arc<str>| {
+            Some((self.one_log.as_ref()?.id(standby)?, self.assigned_copiers(cx, standby)))
+        };
+        let share =
+            || Share::new(fleet.member.name(), self.clusters.iter().filter_map(copiers), !cx.follows());
         (cx.others().all(|(_, report)| agrees(report)) || logs.has_places())
-            .then(|| Share::new(fleet.member.name(), others, !cx.follows()).with_deputy(fleet.is_deputy()))
+            .then(|| share().with_deputy(fleet.is_deputy()))
+    }
+
+    /// The instances of a fleet that copy to a standby: all that have this replication, but none that lacks a cluster which others have.
+    pub(super) fn assigned_copiers(&self, cx: &Context<'_>, standby: &Arc<str>) -> Vec<Arc<str>> {
+        let Some(member) = cx.fleet.map(|fleet| &fleet.member) else { return Vec::new() };
+        let home =
+            self.one_log.as_ref().and_then(|logs| self.clusters.iter().find(|name| logs.is_home(name)));
+        let idle = cx.reach().zip(home).map(|(reach, home)| reach.idle([home, standby])).unwrap_or_default();
+        let others =
+            cx.others().filter(|(_, report)| report.copies_chain(self.id.name())).map(|(name, _)| name);
+        others.chain([member.name()]).filter(|name| !idle.contains(name)).cloned().collect()
     }
 
     pub(in super::super) fn on_copier_request(&mut self, cx: &Context<'_>, mut request: Request) -> Effects {
@@ -212,10 +227,14 @@ impl Chain {
                 {
                     logs.await_commits(&mut changes, standby.health.verdict().since, cx.now());
                 }
-                reply_when_stored(logs.change_places(&changes), reply)
+                let is_taken = logs.change_places(&changes);
+                logs.learn_ids(cx.clusters);
+                reply_when_stored(is_taken, reply)
             }
             Request::Replay(replay, changes, reply) => {
-                reply_when_stored(logs.begin_replay(&replay, &changes), reply)
+                let is_taken = logs.begin_replay(&replay, &changes);
+                logs.learn_ids(cx.clusters);
+                reply_when_stored(is_taken, reply)
             }
             Request::Cuts(cuts) => {
                 Effects::when(logs.take_cuts(&cuts, cx.decisions.generation + 1), [Effect::Decide])

@@ -3,10 +3,13 @@
 pub(super) mod copiers;
 mod exceptions;
 pub(super) mod following;
+mod inquiries;
 mod members;
 mod plan;
 mod preparation;
+mod reads;
 mod replica;
+mod situation;
 mod span_count;
 mod start;
 mod switch;

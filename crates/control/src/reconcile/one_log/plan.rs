@@ -4,7 +4,7 @@ use super::super::{chain::Chain, cluster::ClusterMonitor};
 use crate::{clock::Clock, reconcile::chain_logs::ChainLogs};
 use pointsman_core::{
     cluster::health::Standing,
-    log::{ChainSwitch, ClusterId, Clusters, Holding, Log, Logs, Topics},
+    log::{ChainSwitch, ClusterId, Clusters, Holding, Log, Topics},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -131,19 +131,6 @@ fn add_tables(logs: &ChainLogs, clusters: &[ClusterMonitor], switch: &mut ChainS
     switch.tables = known.tables().cloned().collect();
     let refused = all.iter().flat_map(|policies| policies.topics(None));
     switch.maybe_tables = refused.filter(|topic| !known.is_table(topic)).cloned().collect();
-}
-
-/// Reports the records of compacted topics that their running readers will not get.
-pub(super) fn report_passed_over(switch: &ChainSwitch, before: &Logs, known: &mut Topics) {
-    for topic in &switch.tables {
-        if let records @ 1.. = switch.passed_over(before, topic) {
-            known.add_passed_over(topic, records, Clock::unix_ms() / 1000);
-            tracing::warn!(
-                "running consumers of the compacted topic {topic} may have passed over up to {records} records; let them read it \
-                 again from the beginning"
-            );
-        }
-    }
 }
 
 /// Whether some cluster has a topic. Every topic counts as existing until all clusters have listed theirs.

@@ -1,6 +1,5 @@
-//! The step of a move that reads the ends of a chain's logs, and makes the new ones.
-//!
-//! Clients wait meanwhile. Each read has a deadline, because traffic is more important than exact numbers: without them a log gets more room.
+//! The step of a move that makes a chain's new logs: it gathers (`situation.rs`), reads (`reads.rs`), and
+//! [decides](pointsman_core::log::switchover). `moves/store.rs` stores the result.
 
 use super::{
     super::{
@@ -13,20 +12,19 @@ use super::{
         publish,
     },
     members::can_switch,
-    plan::{Plan, deleted, report_passed_over},
+    plan::deleted,
+    reads::Reads,
+    situation::Gathered,
 };
 use crate::tasks::{catch_panic, spawn_blocking};
 use pointsman_core::{
     Now,
     failover::moves::{Kind, Move, Step},
-    limits::{ENDS_WAIT, FENCE_WAIT, MANY_PARTITIONS},
-    log::{ReplayStage, Rule},
+    limits::{FENCE_WAIT, MANY_PARTITIONS},
+    log::{Rule, switchover::Outcome},
 };
 use std::{future::Future, time::Duration};
-use tokio::time::timeout;
 
-/// The leader of a fleet distrusts the end offsets of a cluster that it has not reached for so long: other instances may have used it since.
-const ENDS_TRUSTED: Duration = Duration::from_secs(5);
 /// Between two polls of the ends, so that a broker does not work on both at once.
 const LIST_AFTER: Duration = Duration::from_millis(500);
 const PANICKED: &str = "the task that makes the logs has panicked";
@@ -52,6 +50,8 @@ impl Chain {
         if logs.is_on(&active) {
             logs.interrupt();
             self.note_term(cx);
+        } else if cx.may_be_cut_off(&active) {
+            // Only a leader that reaches the cluster can replay its journal, and read where its copies end.
         } else if logs.moving.is_some_and(|of| of.kind() == Kind::Switch)
             || can_switch(logs, cx.clusters, &active, now)
         {
@@ -74,28 +74,6 @@ impl Chain {
         }
     }
 
-    /// What is known now of a switch to this cluster.
-    pub(super) fn plan(&self, cx: &Context<'_>, to: &str, generation: u64) -> Option<Plan> {
-        let logs = self.one_log.as_ref()?;
-        let mut plan = Plan::new(logs, cx.clusters, self, to, generation)?;
-        plan.switch.is_in_fleet = cx.fleet.is_some();
-        plan.switch.unprotected = logs.sync.members.unprotected().cloned().collect();
-        plan.switch.copied = logs.copiers.wanted(plan.switch.topics.iter().flatten().map(|(topic, _)| topic));
-        if plan.switch.from != plan.switch.to {
-            let accepted = self.accepted_replay().filter(|replay| replay.to == plan.switch.to);
-            // After a failover amid a replay, its transactions still have to be aborted there.
-            let begun = logs
-                .topics
-                .replay(ReplayStage::Begun)
-                .filter(|replay| replay.to == plan.switch.to && accepted.is_none());
-            plan.topics.set_replay(ReplayStage::Begun, begun.as_ref());
-            plan.topics.set_replay(ReplayStage::Accepted, accepted.as_ref());
-            (plan.switch.replayed, plan.switch.undecided) =
-                accepted.map(|replay| (replay.tails, replay.undecided)).unwrap_or_default();
-        }
-        Some(plan)
-    }
-
     /// Makes the logs that come of a switch, in a task of its own: there may be many.
     pub(in super::super) fn measure(&self, cx: &Context<'_>, generation: u64) -> Effects {
         let now = cx.now();
@@ -107,105 +85,39 @@ impl Chain {
         })
     }
 
+    /// Gathers the situation, and starts the task that reads what it asks for and then decides.
     fn make_logs(&mut self, cx: &Context<'_>, to: &str, generation: u64, now: Now) {
         let elsewhere = self.in_use_elsewhere(cx, to);
         let Some(logs) = &self.one_log else { return };
-        let plan = self.plan(cx, to, generation);
-        let Some(Plan { mut switch, clusters, returned, gone, mut topics }) = plan else { return };
-        let old = cx.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
-        let verdict = old.filter(|_| cx.fleet.is_some()).map(|old| old.health.verdict());
         // A new process or leader does not know whether the cluster has settled.
         let mut moving =
             logs.moving.unwrap_or_else(|| Move::new(Kind::Failover, Step::Fence, generation, now));
         moving.enter(Step::Measure, generation, now);
+        let Some(Gathered { situation, clusters, returned }) = self.gather(cx, to, moving, now) else {
+            return;
+        };
         let is_failover = moving.kind() == Kind::Failover && Rule::Continuity.holds();
-        switch.in_sync = self.in_sync_since(to).filter(|_| is_failover).map(|_| self.copy.clone());
-        if switch.in_sync.is_some() && !self.copy.synchronous.unclean_failover && Rule::Waiting.holds() {
-            switch.unprotected.iter().for_each(|topic| topics.set_waiting(topic, Some(switch.from)));
-        }
-        if is_failover {
-            topics.set_had_unprotected(!switch.unprotected.is_empty());
-        }
-        let standby = self.sides(cx).find(|side| side.id == switch.to && switch.to != switch.from);
-        let stamping = standby.clone().map(|side| crate::replication::restore_append_time(side, &mut topics));
-        let standby = standby.filter(|_| self.wants_copies());
-        let rescued = old.filter(|old| {
-            self.outage.is_rescue && moving.kind() == Kind::Failover && old.health.verdict().quorum()
-        });
-        let unavailable = rescued.map(|old| old.inspector.found.troubles().clone());
-        let has_caught_up = !self.rules.catch_up.is_zero() || self.in_sync_since(to).is_some();
-        if moving.kind() == Kind::Switch && self.wants_copies() && has_caught_up {
-            topics.note_handover(self.machine.term().saturating_sub(1));
-        }
         let loss = self.loss_words(self.machine.active()).filter(|_| is_failover);
-        let settled = (moving.kind() != Kind::Failover).then(|| moving.quiet_since().is_some());
-        let settled =
-            settled.or(rescued.map(|_| true)).or(verdict.is_some_and(|own| own.quorum()).then_some(false));
-        let is_blind = verdict.is_some_and(|own| !own.quorum() && now >= own.since + ENDS_TRUSTED);
-        let ends = old.zip(settled).map(|(old, is_exact)| {
-            (old.poller.asker().final_ends(moving.quiet_since()), old.shared.ends.clone(), is_exact)
-        });
-        let new = cx.clusters.iter().find(|c| *c.config.name == *to && switch.returns_tables(logs.logs()));
-        let new_ends = new.map(|new| new.poller.asker().present_ends());
-        let target = cx.clusters.iter().find(|c| *c.config.name == *to && switch.in_sync.is_some());
-        let (target, known) = (target.map(|new| new.shared.clone()), logs.topics.clone());
-        let (mut before, id) = (logs.logs().clone(), self.id.clone());
-        gone.iter().for_each(|topic| before.remove(topic));
+        let standby = self.standby_of(cx, &situation.planned);
+        let reads = Reads::begin(cx, logs, &situation, moving, standby.clone());
+        let (id, standby) = (self.id.clone(), standby.filter(|_| self.wants_copies()));
+
         let Some(logs) = &mut self.one_log else { return };
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
-        // Another instance confirms the fence after this time, also with copies in flight.
-        let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
-        let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere, standby);
+        let copies = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere, standby);
         let prepared = logs.preparation.borrow().logs.clone();
         self.spawn_measure(cx, generation, async move {
-            let mut copied = std::pin::pin!(copied);
-            // Late records in flight belong before the final ends.
-            let closed = if switch.to == switch.from { None } else { Some(copied.as_mut().await) };
-            if let Some((ends, polled, is_exact)) = ends {
-                // The poller may have to end another poll first.
-                let limit = 2 * ENDS_WAIT;
-                let ends = timeout(limit, ends).await;
-                if ends.is_err() {
-                    tracing::warn!(
-                        virtual_cluster = id.name(),
-                        "the final end offsets were not read within {limit:?}; the switch goes on, and offsets jump as at a failover"
-                    );
-                }
-                switch.exact = ends.ok().filter(|_| is_exact).unwrap_or_default();
-                switch.polled = polled.all();
-                unavailable.inspect(|unavailable| switch.doubt_ends(unavailable.keys()));
-            }
-            if is_blind {
-                switch.forget_ends();
-            }
-            if let Some(ends) = new_ends {
-                switch.take_table_ends(&timeout(2 * ENDS_WAIT, ends).await.unwrap_or_default());
-            }
-            // By now records with acks=1 are visible, so late ones can be compared with them.
-            let copied = match closed {
-                Some(ends) => ends,
-                None => copied.await,
-            };
-            if let Some(stamping) = stamping {
-                stamping.await;
-            }
-            // A new leader may only now have learnt of a topic that the former one has created there.
-            if let Some((target, holding)) = target.zip(switch.live.get_mut(&switch.to)) {
-                let deleted = known.deleted(switch.to, &target.topology.load());
-                holding.deleted.retain(|topic| deleted.contains(topic));
-            }
-            switch.take_copied_ends(&before, &copied.known);
-            (switch.settled, switch.has_overdue_copies) = (copied.settled, has_overdue_copies);
-            report_passed_over(&switch, &before, &mut topics);
-            let made = spawn_blocking(move || {
-                let (logs, taken) = prepared.switched(&before, &switch);
-                switch.check(&before, &logs).map(|()| (logs, taken))
-            });
-            let (logs, taken) = made.await.map_err(|_| PANICKED)?.map_err(|broken| broken.to_string())?;
-            if taken > 0 {
-                tracing::info!(virtual_cluster = id.name(), "the logs of {taken} idle topics were prepared");
-            }
-            Ok(SwitchedLogs { generation, clusters, logs, topics: topics.into(), returned })
+            let readings = reads.finish(id.name(), copies).await;
+            let decided = spawn_blocking(move || situation.decide(readings, &prepared)).await;
+            let outcome = decided.map_err(|_| PANICKED)?.map_err(|broken| broken.to_string())?;
+            log_outcome(id.name(), &outcome);
+            Ok(SwitchedLogs {
+                generation,
+                clusters,
+                logs: outcome.logs,
+                topics: outcome.topics.into(),
+                returned,
+            })
         });
     }
 
@@ -232,5 +144,17 @@ impl Chain {
             }
             events.send(Event::LogsMade(id, Box::new(made)));
         });
+    }
+}
+
+fn log_outcome(virtual_cluster: &str, Outcome { passed_over, prepared: taken, .. }: &Outcome) {
+    for (topic, records) in passed_over {
+        tracing::warn!(
+            "running consumers of the compacted topic {topic} may have passed over up to {records} records; let them read it \
+             again from the beginning"
+        );
+    }
+    if *taken > 0 {
+        tracing::info!(virtual_cluster, "the logs of {taken} idle topics were prepared");
     }
 }

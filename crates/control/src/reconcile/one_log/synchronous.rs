@@ -21,7 +21,7 @@ use pointsman_core::{
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-const NO_QUORUM: &str = "it has no quorum";
+pub(super) const NO_QUORUM: &str = "it has no quorum";
 
 impl Chain {
     /// `None`: it has no `replication: synchronous`, or no standby.
@@ -187,6 +187,11 @@ impl Chain {
 
     /// Takes what the copier of a term says about its standby.
     pub(super) fn on_vote(&mut self, cx: &Context<'_>, term: u32, standby: ClusterId, vote: Vote) -> Effects {
+        if matches!(vote, Vote::Overdue(_))
+            && cx.fleet.is_some_and(|fleet| fleet.is_replaceable && fleet.follows())
+        {
+            return Effects::NONE;
+        }
         let follows = cx.follows();
         let agree = self.agree_on_scope(cx) && cx.others().all(|(_, report)| report.synchronous.is_some());
         let scope = self
@@ -203,6 +208,7 @@ impl Chain {
             scope,
             is_agreed: agree,
             knows_partial_outages: cx.others().all(|(_, report)| report.knows_partial_outages),
+            has_decider: cx.reach().is_some(),
             follows: journal.is_some(),
             now_ms: Clock::unix_ms(),
         };
@@ -240,8 +246,11 @@ impl Chain {
     /// On the leader: takes the topics and then the standbys that are behind out of sync.
     fn shrink_set(&mut self, cx: &Context<'_>) -> Effects {
         if cx.follows() || !self.may_change_set() {
+            // An inquiry that is left open would later be judged by old answers.
+            self.one_log.iter_mut().for_each(|logs| logs.sync.complaints.open.clear());
             return Effects::NONE;
         }
+        self.hear_complaints(cx);
         self.except_topics(cx).then(|chain, cx| {
             Effects::NONE.then_each(chain.take_behind(cx), |chain, cx, (standby, why)| {
                 chain.leave_set(cx, standby, why)
@@ -259,7 +268,6 @@ impl Chain {
                     "the configuration has changed"
                 }
                 () if !self.agree_on_scope(cx) => DISAGREEMENT,
-                () if self.machine.standing(&logs.name(*standby)) == Standing::Lost => NO_QUORUM,
                 () => match self.can_have_journal(cx).filter(|can| *can != self.has_synchronous_journal())? {
                     true => "it joins again with a journal",
                     false => "it joins again without a journal",

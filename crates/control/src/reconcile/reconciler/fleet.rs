@@ -146,6 +146,7 @@ impl Reconciler {
             self.drive_fleet(|fleet, local| fleet.check_chain(local, at));
         }
         self.with_fleet(Fleet::exchange_jobs);
+        self.drive_fleet(Fleet::check_reach);
         if !awaits_logs(&self.local()) {
             self.drive_fleet(Fleet::advance_routing);
             self.propose();

@@ -4,7 +4,7 @@ use super::{
     IDLE,
     topic::{INDEX, Partition},
 };
-use crate::replication::link::{Fault, Link, RETRY, RETRY_STOPPED, Vote};
+use crate::replication::link::{Fault, Link, Overdue, RETRY, RETRY_STOPPED, Vote};
 use pointsman_core::log::{
     journal::{Entry, Journal, Note},
     synchronous::Journaled,
@@ -104,7 +104,7 @@ async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
             };
             index = Partition::new(link, INDEX);
             if link.now() >= overdue {
-                link.vote(Vote::Behind(format!("the journal cannot be written: {why}")));
+                link.complain(Overdue::Standby(format!("the journal cannot be written: {why}")));
             }
             sleep(RETRY).await;
         }

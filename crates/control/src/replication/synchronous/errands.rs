@@ -8,7 +8,7 @@ use crate::{
     },
     replication::{
         commits::Plan,
-        link::{Fault, Side, Vote},
+        link::{Fault, Overdue, Side, Vote},
         offsets::position,
     },
 };
@@ -126,14 +126,16 @@ impl Runner {
         (if is_standbys { &link.target } else { &link.source }.look_up)(&[]);
         let has_client =
             || marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..) | Job::Transaction(_)));
-        let is_overdue = match fault {
-            Fault::Lasting(_) => true,
-            Fault::Transient(_) if is_standbys => lasted >= self.standby.timeout(),
-            Fault::Transient(_) => lasted >= self.standby.timeout() + COPY_REQUEST && has_client(),
-        };
-        if is_overdue {
-            let vote = if is_standbys { Standby::vote } else { Standby::vote_overdue };
-            vote(&self.standby, Vote::Behind(format!("offsets cannot be copied: {}", fault.words())));
+        let (is_refused, timeout) = (matches!(fault, Fault::Lasting(_)), self.standby.timeout());
+        let why = format!("offsets cannot be copied: {}", fault.words());
+        match (is_refused, is_standbys) {
+            (true, false) if link.view().expects_rescue => {}
+            (true, _) => link.vote(Vote::Behind(why)),
+            (false, true) if lasted >= timeout => link.complain(Overdue::Standby(why)),
+            (false, false) if lasted >= timeout + COPY_REQUEST && has_client() => {
+                self.standby.complain_unless_rescued(Overdue::Standby(why));
+            }
+            (false, _) => {}
         }
     }
 

@@ -3,7 +3,7 @@
 use super::{Standby, adoption, until};
 use crate::{
     kafka::{Brokers, CallError, THROTTLED},
-    replication::link::{Fault, Vote},
+    replication::link::{Fault, Overdue, Vote},
 };
 use pointsman_core::{
     TopicPartition,
@@ -105,9 +105,9 @@ pub(super) async fn time_waits(standby: Standby) {
             };
             // Those that have waited for half the time show whether the whole standby is slow.
             let late = waits.iter().filter(|(_, (_, checks))| 2 * checks >= CHECKS);
-            standby.vote_overdue(match sources[&of.0] {
-                Source::Withholds(THROTTLED) => Vote::Behind(standby.reason(&of.0, why)),
-                _ => Vote::TopicsBehind(
+            standby.complain_unless_rescued(match sources[&of.0] {
+                Source::Withholds(THROTTLED) => Overdue::Standby(standby.reason(&of.0, why)),
+                _ => Overdue::Topics(
                     late.rev().map(|((log, _), _)| (log.0.clone(), standby.reason(log, why))).collect(),
                 ),
             });

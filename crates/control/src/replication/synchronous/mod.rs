@@ -20,7 +20,7 @@ mod notes;
 mod watch;
 
 use super::{
-    link::{Fault, Link, Vote},
+    link::{Fault, Link, Overdue, Vote},
     markers,
 };
 use crate::kafka::{ByGroup, Coordinators, admin::groups::Commits};
@@ -134,9 +134,9 @@ impl Standby {
     }
 
     /// For a wait that unavailable partitions of the active cluster can cause too.
-    fn vote_overdue(&self, vote: Vote) {
+    fn complain_unless_rescued(&self, overdue: Overdue) {
         if !self.link.view().expects_rescue {
-            self.vote(vote);
+            self.link.complain(overdue);
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     kafka::Brokers,
     replication::{
         journal::{IDLE, index::Appender},
-        link::{Fault, Vote},
+        link::{Fault, Overdue},
         markers::await_markers,
     },
 };
@@ -155,7 +155,7 @@ impl Notary {
         while timeout(standby.timeout() / 2, sealed()).await.is_err() {
             self.complete(vec![Job::Transaction(producer.0)]).await;
             if timeout(standby.timeout() / 2, sealed()).await.is_err() {
-                standby.vote_overdue(Vote::Behind(format!(
+                standby.complain_unless_rescued(Overdue::Standby(format!(
                     "the journal lacks a marker of producer {}",
                     producer.0
                 )));

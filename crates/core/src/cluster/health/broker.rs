@@ -28,6 +28,8 @@ pub(super) struct Broker {
     pub(super) trouble: Option<Now>,
     /// A probe is wanted now.
     pub(super) at_once: bool,
+    /// The start of the newest probe that has a result, and whether it has succeeded.
+    pub(super) newest: Option<(Now, bool)>,
     /// Consecutive results of the same kind, counted while they contradict the state.
     streak: Streak,
     /// Probes without outcome, oldest first: (id, start).
@@ -60,6 +62,7 @@ impl Broker {
             took: None,
             trouble: None,
             at_once: false,
+            newest: None,
             streak: Streak::None,
             in_flight: Vec::new(),
             last_start: None,
@@ -104,6 +107,9 @@ impl Broker {
     pub(super) fn result(&mut self, id: u64, outcome: Outcome, rules: &HealthConfig, now: Now) -> bool {
         let Some(at) = self.in_flight.iter().position(|(i, _)| *i == id) else { return false };
         let (_, started) = self.in_flight.remove(at);
+        if outcome != Outcome::Discarded && self.newest.is_none_or(|(newest, _)| newest <= started) {
+            self.newest = Some((started, matches!(outcome, Outcome::Success { .. })));
+        }
         let changed = match outcome {
             Outcome::Discarded => false,
             Outcome::Success { took } => self.success(started, took, rules),

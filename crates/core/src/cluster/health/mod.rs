@@ -290,6 +290,27 @@ impl ClusterHealth {
         self.verdict
     }
 
+    /// Whether the newest probes have reached a quorum, without waiting for `unhealthy_after`. Only probes count that began at `since` or
+    /// later; `None`: too few of those have ended.
+    pub fn is_reached_since(&self, since: Now) -> Option<bool> {
+        let Verdict { standing, needed, total, .. } = self.verdict;
+        let count = |has_succeeded: bool| {
+            let results =
+                self.brokers.values().filter(|broker| self.counts(broker)).filter_map(|broker| broker.newest);
+            results.filter(|(started, result)| *started >= since && *result == has_succeeded).count()
+        };
+        if total.saturating_sub(count(false)) < needed {
+            return Some(false);
+        }
+        match standing {
+            _ if count(true) < needed => None,
+            Standing::Unknown => None,
+            Standing::Quorum => Some(true),
+            // Nothing is copied before it has recovered.
+            Standing::Lost => Some(false),
+        }
+    }
+
     /// What is known of one broker; `None`: it is not probed.
     pub fn state(&self, broker: &Address) -> Option<BrokerState> {
         self.brokers.get(broker).map(|b| b.state)

@@ -258,3 +258,22 @@ fn jitter_delays_steady_probes_by_at_most_so_much_and_not_all_by_the_same() {
     assert!(delays.iter().all(|d| *d <= 100 * MS), "{delays:?}");
     assert!(delays.iter().any(|d| *d < 30 * MS) && delays.iter().any(|d| *d > 70 * MS), "{delays:?}");
 }
+
+#[test]
+fn a_cluster_is_missed_at_the_first_failed_probes_of_a_majority_and_keeps_its_quorum() {
+    let mut health = healthy(3);
+
+    round(&mut health, 100 * MS, |port| if port == 1 { all_well(port) } else { Some(failure(false)) });
+
+    assert_eq!((health.is_reached_since(Now::ZERO), health.verdict().quorum()), (Some(false), true));
+}
+
+#[test]
+fn only_probes_that_began_after_a_question_answer_it() {
+    let mut health = healthy(3);
+    assert_eq!([50, 60].map(|asked| health.is_reached_since(asked * MS)), [Some(true), None]);
+
+    round(&mut health, 100 * MS, |port| all_well(port).filter(|_| port < 3));
+
+    assert_eq!(health.is_reached_since(60 * MS), Some(true));
+}

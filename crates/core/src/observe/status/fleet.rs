@@ -30,9 +30,9 @@ pub struct FleetStatus {
     pub lockstep: Option<Pace>,
     /// The generation of the state in etcd.
     pub generation: u64,
-    /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the routing or the migrated topics.
+    /// Why the last attempt to use etcd failed, if it did. Otherwise why it refuses clients.
     pub problem: Option<String>,
-    /// Why this instance cannot serve the routing or the migrated topics, and so refuses clients.
+    /// Why this instance refuses clients: it cannot serve the routing or the migrated topics, or it is cut off from a cluster.
     #[serde(skip)]
     pub conflict: Option<String>,
     /// How often this instance, as the leader, has waited for the lease of an instance that did not confirm a fence.
@@ -96,6 +96,8 @@ pub struct InstanceStatus {
     /// The standing of each cluster by its probes: `quorum`, `lost` or `unknown`.
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub clusters: BTreeMap<Arc<str>, Standing>,
+    /// With replication: the clusters that it misses while other instances reach them, as the leader has found. Those do its work.
+    pub cut_off_from: Vec<Arc<str>>,
 }
 
 impl Status {

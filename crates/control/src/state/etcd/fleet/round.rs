@@ -260,7 +260,7 @@ impl Rounds {
             }
             Some(leader) if leader.lease == self.lease && !is_eligible => {
                 tracing::info!(
-                    "this instance stops leading: another one has a newer state or more chains, or the roster excludes it"
+                    "this instance stops leading: another one has a newer state, more chains or more clusters in reach, or the roster excludes it"
                 );
                 self.delete_own(&key).await?;
             }
