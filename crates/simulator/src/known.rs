@@ -25,17 +25,12 @@ pub(crate) enum Met {
 
 /// When a fault is fixed, delete its row and each call of [`avoids`] with its name. Its case then has to pass.
 pub(crate) const ALL: &[Known] = &[
-    known("one-instance-loses-the-standby", 0..2, Kind::CopyStalled),
-    known("abandoned-write-after-a-failback", 0..6, Kind::Duplicate),
-    known("two-instances-lose-the-active-cluster", 0..4, Kind::Unserved),
-    known("leader-loses-both-clusters", 0..4, Kind::Unserved),
-    known("leader-fails-over-without-the-standby", 2..7, Kind::Duplicate),
     known("site-of-the-active-cluster-is-deaf", 0..4, Kind::Duplicate),
-    known("peers-are-cut-after-a-failover", 0..8, Kind::Dead),
+    known("client-write-arrives-after-a-switch", 0..4, Kind::Duplicate),
+    known("unanswered-write-and-a-fast-clock", 0..4, Kind::Duplicate),
+    known("clients-reach-only-a-cut-off-instance", 0..2, Kind::Unserved),
     known("crash-right-after-a-switch", 1..12, Kind::Dead),
     known("stale-member-blocks-copied-commits", 0..6, Kind::Reread),
-    known("refuse-waits-for-a-transaction", 0..8, Kind::Unserved),
-    known("instance-keeps-its-clients", 0..2, Kind::Unserved),
     known("old-cluster-fails-after-a-switch", 0..5, Kind::Reread),
     known("shared-cluster-is-replaced-after-a-migration", 0..5, Kind::Uncopied),
     known("failover-right-after-a-stray-write", 0..5, Kind::Duplicate),

@@ -39,21 +39,16 @@ impl Sites {
         scenes: 0,
     };
 
-    fn draw(refuses_without_standby: bool, rng: &mut Rng) -> Self {
+    fn draw(rng: &mut Rng) -> Self {
         let [leader, payer] = [(); 2].map(|()| Site::ALL[rng.below(Site::ALL.len())]);
         let lingering = Duration::from_secs([10, 60, 60, 60, 180][rng.below(5)]);
         Self {
             scenes: rng.bits(),
             leader,
             payer,
-            sends_offsets: rng.chance(60)
-                && !(refuses_without_standby && known::avoids("refuse-waits-for-a-transaction")),
-            balancers_end_sessions: rng.chance(80) || known::avoids("instance-keeps-its-clients"),
-            lingering: if known::avoids("abandoned-write-after-a-failback") {
-                Duration::ZERO
-            } else {
-                lingering
-            },
+            sends_offsets: rng.chance(60),
+            balancers_end_sessions: rng.chance(80),
+            lingering,
         }
     }
 }
@@ -67,7 +62,7 @@ impl Setup {
             synchronous: is_synchronous.then_some(Synchronous::Clean),
             refuses_without_standby,
             has_transactions: rng.chance(85),
-            ..self.on_sites(Sites::draw(refuses_without_standby, rng))
+            ..self.on_sites(Sites::draw(rng))
         }
     }
 
@@ -94,7 +89,7 @@ pub(crate) fn draw_steps(setup: &Setup, sites: Sites) -> Vec<Step> {
     for _ in 0..1 + rng.below(2) {
         let scene = loop {
             let scene = sites::draw(rng);
-            if !known_faults(setup, &scene, !steps.is_empty()).into_iter().any(known::avoids) {
+            if !known_faults(setup, &scene).into_iter().any(known::avoids) {
                 break scene;
             }
         };
@@ -106,8 +101,8 @@ pub(crate) fn draw_steps(setup: &Setup, sites: Sites) -> Vec<Step> {
     steps
 }
 
-/// The cases of the known faults that a scene can meet. `may_have_moved`: the chain can have moved before it.
-fn known_faults(setup: &Setup, scene: &Scene, mut may_have_moved: bool) -> Vec<&'static str> {
+/// The cases of the known faults that a scene can meet.
+fn known_faults(setup: &Setup, scene: &Scene) -> Vec<&'static str> {
     let (mut links, mut cases) = (Links::default(), Vec::new());
     for (change, time) in scene {
         match change {
@@ -126,20 +121,19 @@ fn known_faults(setup: &Setup, scene: &Scene, mut may_have_moved: bool) -> Vec<&
         };
         let members = Vec::from_iter(Site::ALL.into_iter().filter(may_have_etcd));
         let reaches = |site: Site, cluster| links.reaches(Node::Instance(site), Node::Cluster(cluster));
-        let differ_on =
-            |cluster| members.iter().any(|site| reaches(*site, cluster) != reaches(members[0], cluster));
-        let lacks_both = |site: &Site| !reaches(*site, Site::A) && !reaches(*site, Site::B);
-        let lacks_peer =
-            links.failures().any(|link| matches!(link, (Node::Instance(_), Node::Instance(_), _)));
+        let copiers = Vec::from_iter(
+            members.iter().filter(|site| reaches(**site, Site::A) && reaches(**site, Site::B)),
+        );
+        let misses_copiers = |clients: Site| {
+            let is_reached =
+                |instance: &Site| links.reaches(Node::Clients(clients), Node::Instance(*instance));
+            members.iter().any(is_reached) && !copiers.iter().copied().any(is_reached)
+        };
+        let is_stranded = !copiers.is_empty() && Site::ALL.into_iter().any(misses_copiers);
         let fails_over = links.majority(Site::A).is_empty();
-        may_have_moved |= fails_over;
         let met = [
-            (differ_on(Site::B), "one-instance-loses-the-standby"),
-            (differ_on(Site::A), "two-instances-lose-the-active-cluster"),
-            (members.iter().any(lacks_both) && !members.iter().all(lacks_both), "leader-loses-both-clusters"),
-            (fails_over && differ_on(Site::B), "leader-fails-over-without-the-standby"),
             (fails_over && members.len() < Site::ALL.len(), "site-of-the-active-cluster-is-deaf"),
-            (setup.has_transactions && may_have_moved && lacks_peer, "peers-are-cut-after-a-failover"),
+            (setup.synchronous.is_some() && is_stranded, "clients-reach-only-a-cut-off-instance"),
         ];
         cases.extend(met.into_iter().filter(|(is_met, _)| *is_met).map(|(_, case)| case));
     }

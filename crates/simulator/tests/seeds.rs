@@ -59,6 +59,26 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
     simulate("--case all-instances-lose-etcd --seed 0");
 }
 
+/// Faults of cuts between sites, each with a seed that shows it in release 2f803542.
+const CUTS: [(&str, u64); 9] = [
+    ("two-instances-lose-the-active-cluster", 0),
+    ("refuse-waits-for-a-transaction", 0),
+    ("one-instance-loses-the-standby", 0),
+    ("leader-loses-both-clusters", 0),
+    ("leader-fails-over-without-the-standby", 2),
+    ("instance-keeps-its-clients", 0),
+    ("abandoned-write-after-a-failback", 0),
+    ("peers-are-cut-after-a-failover", 0),
+    ("leader-loses-a-synchronous-standby", 0),
+];
+
+#[test]
+fn work_goes_to_the_instances_that_reach_the_clusters() {
+    for (case, seed) in CUTS {
+        simulate(&format!("--case {case} --seed {seed}"));
+    }
+}
+
 #[test]
 #[ignore = "needs minutes"]
 fn the_first_seeds_on_three_sites_have_no_violation() {

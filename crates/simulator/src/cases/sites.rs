@@ -5,9 +5,39 @@ use crate::{
     plan::{Event, Step},
     setup::{Setup, Synchronous},
     sites::Sites,
+    variety::Variety,
 };
-use pointsman_testkit::sites::written::{self, Written};
+use pointsman_testkit::sites::{
+    Change, Cut,
+    Node::{self, Clients, Cluster, Instance},
+    Nodes,
+    Site::{A, B, C},
+    written::{self, Written},
+};
 use std::time::Duration;
+
+const HEAL: (Change, Duration) = (Change::Heal, Duration::from_secs(30));
+/// The instances in A and C lose the standby, and later the active cluster is destroyed.
+const LEADER_LOSES_STANDBY: Written =
+    &[cut(&[Instance(A), Instance(C)], &[Cluster(B)], 25), (Change::Destroy, Duration::from_secs(12)), HEAL];
+/// The instance in C loses the standby, and its clients the other instances.
+const CLIENTS_ARE_STRANDED: Written =
+    &[cut(&[Clients(C)], &[Instance(A), Instance(B)], 0), cut(&[Instance(C)], &[Cluster(B)], 32), HEAL];
+/// The clients of each site lose its instance for a moment.
+const CLIENTS_LOSE_THEIR_INSTANCE: Written = &[
+    cut(&[Clients(A)], &[Instance(A)], 0),
+    cut(&[Clients(B)], &[Instance(B)], 0),
+    cut(&[Clients(C)], &[Instance(C)], 6),
+    (Change::Heal, Duration::from_secs(1)),
+];
+/// The active cluster gets requests, and its answers are lost.
+const ACTIVE_IS_MUTE: Written = &[
+    (
+        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
+        Duration::from_secs(12),
+    ),
+    (Change::Heal, Duration::from_secs(10)),
+];
 
 pub(super) const ALL: &[Case] = &[
     case(
@@ -50,8 +80,32 @@ pub(super) const ALL: &[Case] = &[
         |usual| usual.on_sites(Sites::PLAIN),
         &[scene(written::ONE_LOSES_BOTH)],
     ),
+    case("leader-loses-a-synchronous-standby", transacting, &[scene(LEADER_LOSES_STANDBY)]),
+    case(
+        "clients-reach-only-a-cut-off-instance",
+        |usual| quiet(synchronous(usual), Sites::PLAIN),
+        &[scene(CLIENTS_ARE_STRANDED)],
+    ),
+    case(
+        "client-write-arrives-after-a-switch",
+        |usual| quiet(synchronous(usual), Sites { lingering: Duration::from_secs(20), ..Sites::PLAIN }),
+        &[scene(CLIENTS_LOSE_THEIR_INSTANCE), SWITCH.pause(20_000)],
+    ),
+    case(
+        "unanswered-write-and-a-fast-clock",
+        |usual| Setup {
+            refuses_without_standby: true,
+            variety: Variety { skews_ms: [120_000, 0], ..Variety::default() },
+            ..quiet(synchronous(usual), Sites::PLAIN)
+        },
+        &[scene(ACTIVE_IS_MUTE)],
+    ),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
 ];
+
+const fn cut(from: &[Node], to: &[Node], seconds: u64) -> (Change, Duration) {
+    (Change::Cut(Cut::between(Nodes::of(from), Nodes::of(to))), Duration::from_secs(seconds))
+}
 
 const fn scene(written: Written) -> Step {
     Step::of(Event::Scene(written)).pause(0)

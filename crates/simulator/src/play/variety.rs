@@ -11,7 +11,11 @@ use crate::{
     sys::clock::{self, Clocks},
     variety::Idle,
 };
-use pointsman_testkit::rng::Rng;
+use pointsman_testkit::{
+    rng::Rng,
+    sites::{self, Node, written::Written},
+};
+use std::time::Duration;
 
 /// Pointsman takes a late record for a direct write if it is stamped this long after the failover.
 const TRUSTED_MS: i64 = 5_000;
@@ -23,6 +27,7 @@ impl Play {
         if has_strays && known::avoids("stray-write-and-a-slow-clock") {
             self.stage.setup.variety.clocks = Clocks::default();
         }
+        self.avoid_faults_of_cuts(steps);
         let may_return = steps.iter().filter(|step| matches!(step.event, Event::Outgrow { .. })).count() > 1;
         if may_return && known::avoids("switch-points-fail-over-and-back") {
             // An idle partition cannot outgrow its log on the former cluster.
@@ -117,7 +122,26 @@ impl Play {
     /// Whether an event may have a failover that leaves acknowledged records without a copy.
     fn may_leave_records(&self, event: Event) -> bool {
         let setup = &self.stage.setup;
-        setup.is_replicated && setup.synchronous != Some(Synchronous::Clean) && self.may_fail_over(event)
+        let destroys = |scene: Written| scene.iter().any(|(change, _)| *change == sites::Change::Destroy);
+        // The operator forces it if a cut has taken the standby out of sync.
+        let may_be_forced = matches!(event, Event::Scene(scene) if destroys(scene))
+            && cuts(event, |node| matches!(node, Node::Cluster(_)));
+        let is_clean = setup.synchronous == Some(Synchronous::Clean) && !may_be_forced;
+        setup.is_replicated && !is_clean && self.may_fail_over(event)
+    }
+
+    fn avoid_faults_of_cuts(&mut self, steps: &[Step]) {
+        let setup = &mut self.stage.setup;
+        let Some(sites) = &mut setup.sites else { return };
+        if steps.iter().any(|step| cuts(step.event, |node| matches!(node, Node::Clients(_))))
+            && known::avoids("client-write-arrives-after-a-switch")
+        {
+            sites.lingering = Duration::ZERO;
+        }
+        if setup.refuses_without_standby && known::avoids("unanswered-write-and-a-fast-clock") {
+            setup.variety.clocks = Clocks::default();
+            setup.variety.skews_ms = setup.variety.skews_ms.map(|skew| skew.min(0));
+        }
     }
 
     fn may_fail_over(&self, event: Event) -> bool {
@@ -179,4 +203,13 @@ fn leaves_groups_alone(event: Event) -> bool {
             | Event::Sleep(..)
             | Event::World(_)
     )
+}
+
+/// Whether an event cuts a link of such a node.
+fn cuts(event: Event, is_meant: impl Fn(Node) -> bool) -> bool {
+    let Event::Scene(scene) = event else { return false };
+    scene.iter().any(|(change, _)| match change {
+        sites::Change::Cut(cut) => cut.from.iter().chain(cut.to.iter()).any(&is_meant),
+        sites::Change::Destroy | sites::Change::Heal => false,
+    })
 }
