@@ -28,7 +28,7 @@ const CLIENTS_LOSE_THEIR_INSTANCE: Written = &[
     cut(&[Clients(A)], &[Instance(A)], 0),
     cut(&[Clients(B)], &[Instance(B)], 0),
     cut(&[Clients(C)], &[Instance(C)], 6),
-    (Change::Heal, Duration::from_secs(1)),
+    (Change::Heal, Duration::from_millis(300)),
 ];
 /// The active cluster gets requests, and its answers are lost.
 const ACTIVE_IS_MUTE: Written = &[
@@ -88,8 +88,11 @@ pub(super) const ALL: &[Case] = &[
     ),
     case(
         "client-write-arrives-after-a-switch",
-        |usual| quiet(synchronous(usual), Sites { lingering: Duration::from_secs(20), ..Sites::PLAIN }),
-        &[scene(CLIENTS_LOSE_THEIR_INSTANCE), SWITCH.pause(20_000)],
+        // The new cluster takes it only before its producer's next batch. Producers are calm again when the switch has waited for a transaction.
+        |usual| {
+            synchronous(usual).on_sites(Sites { lingering: Duration::from_millis(1_800), ..Sites::PLAIN })
+        },
+        &[scene(CLIENTS_LOSE_THEIR_INSTANCE), SWITCH],
     ),
     case(
         "unanswered-write-and-a-fast-clock",
