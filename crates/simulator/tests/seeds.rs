@@ -59,7 +59,7 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
     simulate("--case all-instances-lose-etcd --seed 0");
 }
 
-/// Faults of cuts between sites, each with a seed that shows it in release 2f803542.
+/// The cases of cuts between sites, each with its seed.
 const CUTS: [(&str, u64); 9] = [
     ("two-instances-lose-the-active-cluster", 0),
     ("refuse-waits-for-a-transaction", 0),
