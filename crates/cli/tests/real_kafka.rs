@@ -115,7 +115,6 @@ fn clients_of_five_libraries_survive_the_loss_of_their_cluster_and_its_return() 
         clients: clients.collect(),
         binary: Some(BINARY.into()),
         observe: LIMIT,
-        rate: 6,
         ..Options::default()
     };
     drill::failover(&options).expect("every promise holds");
