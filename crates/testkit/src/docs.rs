@@ -103,7 +103,7 @@ mod tests {
         let mut read = 0;
         for Documented { place, line } in commands().expect("the pages") {
             let Some(args) = line.strip_prefix("cargo xtask ") else { continue };
-            let args: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
+            let args = shlex::split(args).unwrap_or_else(|| panic!("{place}: an open quote"));
             let outcome = match &*args[0] {
                 "matrix" => matrix::Options::parse(&args[1..]).map(drop),
                 "drill" => drill::list::prepare(&args[1..]).map(drop),

@@ -18,14 +18,16 @@ fn idle(start: impl FnOnce(&mut World)) -> World {
     world.client.write(IDLE, "a b");
     copy(&world, "a", "a");
     world.direct[SECONDARY].until_read(IDLE, "a b");
-    let is_idle = |of: &Instance| {
-        of.log()
-            .lines()
-            .rfind(|line| line.contains("topics in use"))
-            .is_some_and(|line| line.contains("has 0 "))
-    };
-    until_eq(|| world.instances.iter().all(is_idle), &true);
+    until_eq(|| world.instances.iter().all(has_become_idle), &true);
     world
+}
+
+/// A copier also begins with no topic in use, and counts again only after a second.
+fn has_become_idle(instance: &Instance) -> bool {
+    let log = instance.log();
+    let counts = log.lines().filter(|line| line.contains("topics in use"));
+    let is_zero = Vec::from_iter(counts.map(|line| line.contains("has 0 ")));
+    is_zero.ends_with(&[false, true])
 }
 
 fn copy(world: &World, word: &str, all: &str) {
