@@ -19,7 +19,13 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
     time::Duration,
 };
-use tokio::net::TcpStream;
+use tokio::{
+    net::TcpStream,
+    time::{Instant, timeout},
+};
+
+/// How often a caller that waits for its turn with a slow broker asks again.
+const TURN_POLL: Duration = Duration::from_millis(25);
 
 /// Connects to brokers. Clones share known addresses and the credentials of each cluster.
 #[derive(Debug, Clone, Default)]
@@ -90,7 +96,7 @@ impl Dialer {
     }
 
     /// Connects to a broker and logs in. The caller ends the attempt after `patience`. If the login is still in progress then, the next call
-    /// resumes it.
+    /// resumes it. While the broker's logins take longer than `patience`, callers take turns.
     ///
     /// # Errors
     /// No address accepts the connection, or the broker refuses Pointsman.
@@ -104,6 +110,15 @@ impl Dialer {
             return Ok(opened);
         }
         let (socket, host) = (self.dial(address, patience).await?, address.host.clone());
+        while !self.unfinished.backoff.admits(address, patience, Instant::now()) {
+            if let Some(opened) = self.unfinished.resume(&broker).await {
+                return Ok(opened);
+            }
+            // No broker speaks first, so it has closed the connection. The login then fails at once.
+            if timeout(TURN_POLL, socket.readable()).await.is_ok() {
+                break;
+            }
+        }
         let login =
             async move { access.enter(socket, &host, &OnBehalf::Pointsman).await.map_err(DialError::from) };
         self.unfinished.start(broker, Box::pin(login)).await

@@ -5,6 +5,7 @@
 //! does not judge brokers. It only recognises errors of the process itself ([`is_shortage`]).
 
 mod access;
+mod backoff;
 mod connect;
 mod descriptors;
 mod dial;

@@ -3,7 +3,7 @@
 //! On a busy broker TLS and a login can take longer than a probe may. An attempt that is given up costs the broker as much as one that
 //! succeeds. So it is kept, and the next caller who needs a connection to this broker resumes it.
 
-use crate::{access::Opened, error::DialError};
+use crate::{access::Opened, backoff::Backoff, error::DialError};
 use pointsman_core::{config::Address, limits::ENTRY_TIMEOUT};
 use std::{
     fmt,
@@ -21,13 +21,17 @@ type Login = Pin<Box<dyn Future<Output = Result<Opened, DialError>> + Send>>;
 
 struct Attempt {
     broker: Broker,
-    expires: Instant,
+    begun: Instant,
     login: Login,
 }
 
 /// The attempts for which nobody waits.
 #[derive(Default)]
-pub(crate) struct Unfinished(Mutex<Vec<Attempt>>);
+pub(crate) struct Unfinished {
+    attempts: Mutex<Vec<Attempt>>,
+    /// It learns how long each attempt takes.
+    pub(crate) backoff: Backoff,
+}
 
 impl fmt::Debug for Unfinished {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -37,19 +41,19 @@ impl fmt::Debug for Unfinished {
 
 impl Unfinished {
     fn attempts(&self) -> MutexGuard<'_, Vec<Attempt>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.attempts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts an attempt, and waits for its end.
     pub(crate) async fn start(&self, broker: Broker, login: Login) -> Result<Opened, DialError> {
-        self.run(Attempt { broker, expires: Instant::now() + ENTRY_TIMEOUT, login }).await
+        self.run(Attempt { broker, begun: Instant::now(), login }).await
     }
 
     /// Resumes an attempt. `None`: there is none, or it failed, which says nothing about the broker now.
     pub(crate) async fn resume(&self, broker: &Broker) -> Option<Opened> {
         let attempt = {
             let mut attempts = self.attempts();
-            attempts.retain(|attempt| Instant::now() < attempt.expires);
+            attempts.retain(|attempt| Instant::now() < attempt.begun + ENTRY_TIMEOUT);
             let number = attempts.iter().position(|attempt| attempt.broker == *broker)?;
             attempts.remove(number)
         };
@@ -63,7 +67,9 @@ impl Unfinished {
             None => Poll::Pending,
         });
         let opened = opened.await;
-        running.attempt = None;
+        if let Some(Attempt { broker, begun, .. }) = running.attempt.take() {
+            self.backoff.note_end(&broker.1, begun.elapsed(), Instant::now());
+        }
         opened
     }
 }
@@ -76,6 +82,8 @@ struct Running<'a> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        self.unfinished.attempts().extend(self.attempt.take());
+        let Some(attempt) = self.attempt.take() else { return };
+        self.unfinished.backoff.note_unfinished(&attempt.broker.1, attempt.begun.elapsed(), Instant::now());
+        self.unfinished.attempts().push(attempt);
     }
 }
