@@ -78,6 +78,8 @@ pub struct Machine {
     seen: HashMap<Arc<str>, Seen>,
     /// See [`Machine::set_unready`].
     unready: Vec<(Arc<str>, Unready)>,
+    /// See [`Machine::set_unsteady`].
+    unsteady: Vec<Arc<str>>,
     /// See [`Machine::set_out_of_sync`].
     out_of_sync: Vec<Arc<str>>,
     /// See [`Machine::set_rescue`].
@@ -178,6 +180,7 @@ impl Machine {
             rules,
             seen: HashMap::new(),
             unready: Vec::new(),
+            unsteady: Vec::new(),
             out_of_sync: Vec::new(),
             rescue: Rescue::default(),
             source: None,
@@ -407,6 +410,7 @@ impl Machine {
                     self.part(to, Reason::Failback, moment)
                 }
                 Some((to, reason)) if reason != Reason::Failback => self.leave(to, reason, trouble, moment),
+                _ if self.is_failback_futile() => self.withdraw_failback(moment),
                 _ if let Some(to) = self.due_rescue() => self.part(to, Reason::QuorumLost, moment),
                 _ => self.advance_parting(moment).unwrap_or_else(|| self.follow(moment)),
             },

@@ -50,6 +50,25 @@ impl Machine {
         self.settles = settles;
     }
 
+    /// Whether an automatic failback that does not hold produces yet would be cancelled in its fence.
+    ///
+    /// The lag of the copy does not count here: the open transactions that the move waits for can cause it.
+    pub fn is_failback_futile(&self) -> bool {
+        let Some((parting, active)) = self.parting.as_ref().zip(self.active()) else { return false };
+        let can_arrive =
+            self.standing(&parting.to) == Standing::Quorum && self.are_steady(active, &parting.to);
+        parting.reason == Reason::Failback && parting.moving.step() < Step::Hold && !can_arrive
+    }
+
+    /// Ends that failback. If it has held transactions, the next one waits for `hold` again.
+    pub(super) fn withdraw_failback(&mut self, moment: &mut Moment<'_>) -> Vec<Action> {
+        if self.holds_transactions() {
+            self.activated = moment.now;
+        }
+        self.parting = None;
+        vec![Action::Announce { generation: next(moment.generation) }]
+    }
+
     /// Leaves the active cluster as soon as its clients allow it.
     pub(super) fn part(&mut self, to: Arc<str>, reason: Reason, moment: &mut Moment<'_>) -> Vec<Action> {
         if !matches!(self.phase, Phase::Serving(_)) {

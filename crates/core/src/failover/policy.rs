@@ -63,6 +63,16 @@ impl Machine {
         self.unready = clusters;
     }
 
+    /// Sets the clusters that may not answer during a fence. No automatic failback leaves one of them or goes there.
+    pub fn set_unsteady(&mut self, clusters: Vec<Arc<str>>) {
+        self.unsteady = clusters;
+    }
+
+    /// Whether both clusters of a failback are likely to answer.
+    pub(super) fn are_steady(&self, from: &str, to: &str) -> bool {
+        !self.unsteady.iter().any(|name| **name == *from || **name == *to)
+    }
+
     /// Sets the cluster that the standbys copy. Any other would take over as at a failover, without the last records.
     pub fn set_source(&mut self, cluster: Option<Arc<str>>) {
         self.source = cluster;
@@ -101,7 +111,7 @@ impl Machine {
             return None;
         }
         let preferred = self.chain.iter().take_while(|c| &***c != active);
-        let ripe = preferred.filter_map(|c| {
+        let ripe = preferred.filter(|c| self.are_steady(active, c)).filter_map(|c| {
             let seen = self.seen.get(c).filter(|s| s.standing == Standing::Quorum)?;
             let ready = match self.unready(c) {
                 None => seen.since,

@@ -9,8 +9,9 @@
 //! | store | `store.rs` | `store.rs` |
 //!
 //! The failover machine owns the move of a chain up to its fence, because a loss of quorum can replace it. Then the chain's logs own it.
-//! `faults.rs` has what follows if the last two steps fail.
+//! `failback.rs` has the checks before an automatic one, and `faults.rs` what follows if the last two steps fail.
 
+mod failback;
 mod faults;
 mod fence;
 mod form;
@@ -40,6 +41,7 @@ impl Chain {
     pub(super) fn advance_move(&mut self, cx: &Context<'_>) -> Effects {
         self.check_store_fault(cx)
             .then(Self::check_outage)
+            .then(Self::check_failback)
             .then(Self::check_placeholders)
             .then(Self::check_transactions)
             .then(Self::check_settled)

@@ -133,7 +133,12 @@ impl Chain {
         let waits = self.machine.holds_transactions();
         let (holders, number) = self.holders(cx.chains(self));
         holders.hold(number, waits || self.machine.switching());
-        if !waits || self.machine.settling().is_some() {
+        if !waits {
+            // A move can end before its hold.
+            self.waits_since = None;
+            return Effects::NONE;
+        }
+        if self.machine.settling().is_some() {
             return Effects::NONE;
         }
         let open = holders.open(number, now);

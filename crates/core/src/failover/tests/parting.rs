@@ -101,3 +101,59 @@ fn the_fence_waits_for_produces_until_they_are_answered_time_is_over_or_quorum_i
         assert_eq!(world.machine.settling(), None);
     }
 }
+
+/// `b` serves, and a failback to `a` is due at 30 s.
+fn after_a_return() -> World {
+    let mut world = world();
+    world.standing("a", Standing::Lost);
+    world.fenced();
+    world.standing("a", Standing::Quorum);
+    world
+}
+
+#[test]
+fn no_failback_begins_while_one_of_its_clusters_is_unsteady() {
+    for cluster in ["a", "b"] {
+        let mut world = after_a_return();
+        world.machine.set_unsteady(vec![cluster.into()]);
+
+        assert_eq!(world.at(30 * S), vec![]);
+
+        assert_eq!((world.machine.parting(), world.machine.deadline()), (None, None));
+        world.machine.set_unsteady(Vec::new());
+        assert_eq!(world.machine.deadline(), Some(30 * S));
+    }
+}
+
+#[test]
+fn a_failback_whose_target_fails_ends_without_a_fence() {
+    for loses_quorum in [true, false] {
+        let mut world = after_a_return();
+        world.at(30 * S);
+        assert!(world.machine.holds_transactions());
+
+        let actions = if loses_quorum {
+            world.standing("a", Standing::Lost)
+        } else {
+            world.machine.set_unsteady(vec!["a".into()]);
+            world.step(Input::TransactionsEnded)
+        };
+
+        assert!(matches!(actions[..], [Action::Announce { .. }]), "{actions:?}");
+        assert_eq!((world.active(), world.machine.parting()), (Some("b"), None));
+        world.machine.set_unsteady(Vec::new());
+        world.standing("a", Standing::Quorum);
+        assert_eq!(world.machine.deadline(), Some(60 * S));
+    }
+}
+
+#[test]
+fn a_command_goes_to_an_unsteady_cluster() {
+    let mut world = world();
+    world.machine.set_unsteady(vec!["b".into()]);
+    world.command(switch(false)).expect("decided");
+
+    let actions = world.step(Input::TransactionsEnded);
+
+    assert!(matches!(actions[..], [Action::Fence { .. }]), "{actions:?}");
+}
