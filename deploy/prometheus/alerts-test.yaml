@@ -539,6 +539,27 @@ tests:
       - eval_time: 5m
         alertname: FleetInstanceBehind
         exp_alerts: []
+  - name: "FleetInstanceCutOff fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_instances_cut_off{instance="a"}', values: '1+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetInstanceCutOff
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: "an instance of the fleet does not reach a cluster that others reach"
+              description: "The others do its work, and its clients may have to use them. `pointsman status` shows who reaches what."
+              runbook: "docs/reference/runbook.md#fleetinstancecutoff"
+  - name: "FleetInstanceCutOff stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_instances_cut_off{instance="a"}', values: '0+0x4 1 0' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetInstanceCutOff
+        exp_alerts: []
   - name: "FleetConfigurationDiffers fires"
     interval: 1m
     input_series:

@@ -193,6 +193,14 @@ groups:
           summary: "an instance of the fleet does not confirm new generations"
           description: "Each switch waits 2 s for it. `pointsman status` names it."
           runbook: "docs/reference/runbook.md#fleetinstancebehind"
+      - alert: FleetInstanceCutOff
+        expr: pointsman_fleet_instances_cut_off > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "an instance of the fleet does not reach a cluster that others reach"
+          description: "The others do its work, and its clients may have to use them. `pointsman status` shows who reaches what."
+          runbook: "docs/reference/runbook.md#fleetinstancecutoff"
       - alert: FleetConfigurationDiffers
         expr: pointsman_fleet_configuration_differs > 0
         for: 10m

@@ -133,7 +133,7 @@ fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<
     let wanted = decided["to"].as_str().unwrap_or("none");
     let why = match switch["cause"].as_str() {
         Some("behind") if chain["replication"] == "none" => {
-            "a leader did not report its end offset; switch again, or use --force"
+            "a leader did not report its end offset; switch again, or use --force, which delivers its last records late"
         }
         Some("behind") => {
             let detail = switch["reason"].as_str().and_then(|reason| reason.split_once(": "));

@@ -38,6 +38,11 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
         connections: 1,
         clusters: [("primary".into(), Standing::Lost), ("secondary".into(), Standing::Quorum)].into(),
         cut_off_from: if name == "proxy-2" { vec!["primary".into()] } else { Vec::new() },
+        reaches: [
+            ("primary".into(), if name == "proxy-2" { status::Reaches::CutOff } else { status::Reaches::No }),
+            ("secondary".into(), status::Reaches::Yes),
+        ]
+        .into(),
     };
     status::FleetStatus {
         instance: "proxy-1".into(),

@@ -329,7 +329,9 @@ fn log_close(close: &Close, passthrough: bool) {
     let Close { reason, detail } = close;
     match reason {
         // Refused clients reconnect all the time.
-        CloseReason::NoCluster if passthrough => debug!(reason = reason.word(), "{detail}"),
+        CloseReason::NoCluster | CloseReason::SteppedAside if passthrough => {
+            debug!(reason = reason.word(), "{detail}");
+        }
         CloseReason::ClientClosed
         | CloseReason::ClientError
         | CloseReason::Drained

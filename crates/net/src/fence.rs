@@ -19,8 +19,13 @@ pub type TimedPermit = (Arc<Permit>, fn() -> Now);
 
 /// The end of a connection whose instance has no permit.
 pub(crate) fn no_permit() -> Close {
-    let detail = "this instance has no lease in etcd, or leaves its clients to other instances";
-    Close { reason: CloseReason::NoCluster, detail: detail.into() }
+    Close { reason: CloseReason::NoCluster, detail: "this instance has no lease in etcd".into() }
+}
+
+/// The end of a connection whose instance leaves its clients to the others.
+pub(crate) fn stepped_aside() -> Close {
+    let detail = "this instance is cut off from a cluster, and another instance can serve the client";
+    Close { reason: CloseReason::SteppedAside, detail: detail.into() }
 }
 
 /// The entry of one connection. It is removed when this is dropped.

@@ -43,6 +43,11 @@ impl Shared {
         self.permit.as_ref().map_or(Permission::Serve(0), |(permit, clock)| permit.for_clients(clock()))
     }
 
+    /// See [`Permit::is_aside`](pointsman_core::fleet::Permit::is_aside).
+    pub(crate) fn is_aside(&self) -> bool {
+        self.permit.as_ref().is_some_and(|permit| permit.0.is_aside())
+    }
+
     pub(crate) fn now(&self) -> Now {
         self.started.elapsed()
     }

@@ -118,7 +118,7 @@ pub(crate) struct SwitchArgs {
     /// With --force, to the active cluster: serve the topics that wait for a lost one, without their uncopied records.
     #[arg(long, requires = "force", conflicts_with = "dry_run")]
     pub(crate) give_up_waiting: bool,
-    /// Switch even if the cluster has no quorum, without waiting for anything and without comparing topics
+    /// Switch even if the cluster has no quorum, without waiting for anything and without comparing topics. Acknowledged records that it lacks can be lost
     #[arg(long)]
     pub(crate) force: bool,
     /// The reason in one line, for the history and the log

@@ -21,7 +21,7 @@ pub(crate) fn fleet_words(fleet: &Value) -> Option<(String, Vec<(String, bool)>)
     let problems = problems.chain(failsafe_words(&fleet["failsafe"])).chain(lockstep_words(fleet));
     let width = instances.iter().map(|instance| text(&instance["name"]).len()).max().unwrap_or(0).min(40);
     let lines = problems.chain(instances.iter().map(|instance| instance_words(instance, fleet, width)));
-    let lines = lines.chain(instances.iter().flat_map(differences));
+    let lines = lines.chain(reach_table(instances, width)).chain(instances.iter().flat_map(differences));
     let pending = |of: &Value| (format!("{}: {}", text(&of["virtual_cluster"]), text(&of["message"])), true);
     let lines = lines.chain(list(&fleet["routing"]).iter().map(pending));
     Some((format!("fleet of {}   this is {own}", instances.len()), lines.collect()))
@@ -52,6 +52,38 @@ fn lockstep_words(fleet: &Value) -> Option<(String, bool)> {
         }
         _ => None,
     }
+}
+
+/// Who reaches what, unless all reach everything. A long line is cut, so the clusters that somebody misses come first.
+fn reach_table(instances: &[Value], width: usize) -> Vec<(String, bool)> {
+    let is_missed = |instance: &Value, cluster: &str| {
+        matches!(instance["reaches"][cluster].as_str(), Some("no" | "cut_off"))
+    };
+    let is_troubled = |cluster: &str| instances.iter().any(|instance| is_missed(instance, cluster));
+    let rows = instances.iter().filter_map(|instance| instance["reaches"].as_object());
+    let mut clusters: Vec<&str> = rows.flat_map(|row| row.keys().map(String::as_str)).collect();
+    clusters.sort_by_key(|cluster| (!is_troubled(cluster), *cluster));
+    clusters.dedup();
+    if !clusters.iter().any(|cluster| is_troubled(cluster)) {
+        return Vec::new();
+    }
+    let mut lines = vec![(table_row("reaches", width, &clusters, str::to_owned), false)];
+    for instance in instances {
+        let cell = |cluster: &str| instance["reaches"][cluster].as_str().unwrap_or("-").replace('_', " ");
+        let warns = clusters.iter().any(|cluster| is_missed(instance, cluster));
+        lines.push((table_row(text(&instance["name"]), width, &clusters, cell), warns));
+    }
+    lines
+}
+
+fn table_row(name: &str, width: usize, clusters: &[&str], cell: impl Fn(&str) -> String) -> String {
+    let width = width.max("reaches".len());
+    let mut row = format!("{name:width$}");
+    for &cluster in clusters {
+        let width = cluster.len().max("cut off".len());
+        row += &format!("  {:width$}", cell(cluster));
+    }
+    row.trim_end().to_owned()
 }
 
 /// Lines of their own, because a long line is cut.
@@ -109,5 +141,20 @@ mod tests {
         ];
         assert_eq!(super::fleet_words(&fleet), Some(("fleet of 3   this is a".into(), lines)));
         assert_eq!(super::fleet_words(&json!(null)), None);
+    }
+
+    #[test]
+    fn a_table_says_who_reaches_what_unless_all_reach_everything() {
+        let instances = [
+            json!({ "name": "a", "reaches": { "primary": "yes", "secondary": "yes" } }),
+            json!({ "name": "b", "reaches": { "primary": "yes", "secondary": "cut_off" } }),
+        ];
+        let lines: Vec<(String, bool)> = vec![
+            ("reaches  secondary  primary".into(), false),
+            ("a        yes        yes".into(), false),
+            ("b        cut off    yes".into(), true),
+        ];
+        assert_eq!(super::reach_table(&instances, 1), lines);
+        assert!(super::reach_table(&instances[..1], 1).is_empty());
     }
 }

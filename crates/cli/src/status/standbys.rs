@@ -33,8 +33,10 @@ pub(super) fn render_protection(of: &Value, now_ms: u64, table: &mut Table) {
         of["wait_ms"].as_f64().filter(|_| is_protected).map(|ms| format!("acknowledgements wait {ms:.1} ms")),
     );
     parts.extend((of["refusing"] == true).then(|| "writes are refused".into()));
-    parts.extend((of["failover_blocked"] == true).then(|| "a failover needs --force".into()));
     table.push(Line::new(parts.join(", "), colour));
+    if of["failover_blocked"] == true {
+        table.push(Line::new("    a failover needs --force, and can lose acknowledged records", colour));
+    }
     for standby in list(&of["standbys"]).iter().filter(|standby| standby["in_sync"] == false) {
         table.push(Line::new(
             format!("    {} is not in sync: {}", text(&standby["cluster"]), text(&standby["reason"])),

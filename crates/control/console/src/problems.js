@@ -26,6 +26,8 @@ export function* ofFleet({ lease, leader, instances, failsafe, lockstep, routing
   if (lockstep === "out_of_step") yield ["warn", "The fleet is out of step: a switch aborts transactions", href("fleet")];
   for (const { message } of routing) yield ["warn", message, href("fleet")];
   for (const { name, behind } of instances) if (behind) yield ["warn", `Instance ${name} is behind`, href("fleet")];
+  for (const { name, cut_off_from: clusters } of instances)
+    if (clusters.length) yield ["warn", `Instance ${name} is cut off from ${clusters.join(", ")}`, href("fleet")];
   for (const { name, differs } of instances)
     for (const { part, virtual_cluster: owner } of differs)
       yield ["warn", `Instance ${name} differs from the leader in ${part} of ${owner}`, href("fleet")];

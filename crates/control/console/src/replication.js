@@ -75,7 +75,7 @@ export function* protectionProblems({ chain, label }, page) {
   }
   const effects = [
     synchronous.refusing ? "writes are refused" : "new records are unprotected",
-    synchronous.failover_blocked && "a failover needs force",
+    synchronous.failover_blocked && "a failover needs force, which can lose acknowledged records",
   ];
   yield ["bad", `No standby of ${label} is in sync: ${effects.filter(Boolean).join(", and ")}`, page];
 }

@@ -79,7 +79,8 @@ function SwitchDialog({ of, status, onClose }) {
       reason: reason.trim() || undefined,
     });
   const isBehind = dryRun.error?.details.code === "not_in_sync";
-  const risk = hasQuorum(to) && of.chain.one_log?.synchronous ? "is not in sync" : "has no quorum";
+  const lack = hasQuorum(to) && of.chain.one_log?.synchronous ? "is not in sync" : "has no quorum";
+  const risk = `${lack}: acknowledged records can be lost`;
   const differs = Boolean(preview?.refused && preview.differences_in_use);
   const direct = directSummary(preview?.direct);
   const ready = Boolean(!outdated && preview && (accepted || !differs) && (cutOff || !direct));

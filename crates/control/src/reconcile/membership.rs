@@ -11,10 +11,10 @@ use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
     fleet::{
-        Addressee, Answer, ChainReport, Checker, DifferingPart, Digests, Inbox, Lease, Member, Permit,
-        Progress, Report, facts::Fact, lockstep::Pace,
+        Addressee, Answer, ChainReport, ChainVerdict, Checker, DifferingPart, Digests, Inbox, Lease, Member,
+        Permit, Progress, Report, facts::Fact, lockstep::Pace,
     },
-    observe::status::{FailsafeStatus, FleetStatus, InstanceStatus},
+    observe::status::{FailsafeStatus, FleetStatus, InstanceStatus, Reaches},
     snapshot::Snapshot,
     traffic::sharing::{SharedRules, Update},
 };
@@ -63,6 +63,7 @@ pub(super) struct Fleet {
     pub(super) is_replaceable: bool,
     /// Why this instance leaves its clients to the others. While it is set, so is that of the permit.
     pub(super) aside: Option<String>,
+    pub(super) verdicts: VerdictNotes,
     pub(super) relay: Relay,
     pub(super) commands: Commands,
     pub(super) traffic: TrafficNotes,
@@ -114,6 +115,17 @@ pub(super) struct ChainNotes {
     pub(super) may_resume: bool,
     /// The tasks that list switches on the clusters: their newest switch, whether etcd is lost, and what ends them.
     pub(super) witnesses: Option<((u64, bool), DropGuard)>,
+}
+
+/// What this instance reports of its chains as the leader.
+#[derive(Default)]
+pub(super) struct VerdictNotes {
+    /// By the name of the chain.
+    pub(super) reported: BTreeMap<Arc<str>, ChainVerdict>,
+    /// When those last changed.
+    pub(super) changed: Now,
+    /// When the chains are looked at again.
+    pub(super) due: Now,
 }
 
 /// The commands that this instance has carried out as the leader, by id.
@@ -299,6 +311,7 @@ impl Fleet {
             connections: report.connections,
             clusters: report.clusters.iter().map(|(name, vote)| (name.clone(), vote.standing)).collect(),
             cut_off_from: cut_off_from(name),
+            reaches: Reaches::row(name, report, self.member.reach()),
         });
         FleetStatus {
             instance: self.member.name().clone(),

@@ -113,12 +113,14 @@ impl Refusal {
         match self {
             Self::NotInChain(_) => "name a cluster of its chain; the status lists them",
             Self::AlreadyActive(_) => "nothing to do",
-            Self::NoQuorum(_) => "see its brokers in the status; `force` switches to it all the same",
+            Self::NoQuorum(_) => {
+                "see its brokers in the status; `force` switches to it, and can lose acknowledged records"
+            }
             Self::EndsUnknown(_) => {
                 "ask again when their partitions have leaders; `force` can put old values last"
             }
             Self::NotInSync(_) => {
-                "bring the lost cluster back, or use `force` and go on without them; the status shows the lag"
+                "bring the lost cluster back, or use `force` and give up those acknowledged records; the status shows the lag"
             }
             Self::Outdated { .. } => "look at the status again, and decide anew",
             Self::NothingPreferred => "see the brokers of the preferred clusters in the status",

@@ -35,8 +35,8 @@ pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
 pub use report::{
-    Answer, AvailabilityVote, ChainReport, Contact, Finding, Forwarded, Outcome, Progress, Report,
-    RoutingReport, Vote,
+    Answer, AvailabilityVote, ChainReport, ChainVerdict, Contact, Finding, Forwarded, Outcome, Progress,
+    Report, RoutingReport, Vote,
 };
 pub use roster::{Basis, Peer, PeerId, PeerSet, Roster, RosterChange};
 pub use slots::deal;

@@ -52,7 +52,13 @@ impl Permit {
     /// The same for a client's connection.
     #[inline]
     pub fn for_clients(&self, now: Now) -> Permission {
-        if self.is_aside.load(SeqCst) { Permission::Refuse } else { self.at(now) }
+        if self.is_aside() { Permission::Refuse } else { self.at(now) }
+    }
+
+    /// Whether clients are refused because other instances can serve them.
+    #[inline]
+    pub fn is_aside(&self) -> bool {
+        self.is_aside.load(SeqCst)
     }
 
     /// Begins or ends to refuse clients that other instances can serve. Returns whether that has changed.

@@ -53,6 +53,9 @@ pub struct Report {
     pub commands: BTreeMap<Arc<str>, Forwarded>,
     /// The leader's answers to commands, by command id. Empty on other instances.
     pub answers: BTreeMap<Arc<str>, Answer>,
+    /// What only the leader knows, by chain with one log. Empty on other instances.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub verdicts: BTreeMap<Arc<str>, ChainVerdict>,
     /// It has `on_state_loss: serve`, so it could miss a migration.
     pub serves_without_etcd: bool,
     /// The last generation with the barrier of a migration that all its connections have passed.
@@ -192,6 +195,32 @@ pub struct ChainReport {
     /// It has `replication: mirrormaker2`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_replicated: bool,
+}
+
+/// What only the leader knows of a chain. Followers show it in their status, and nothing is decided by it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChainVerdict {
+    /// Why each synchronous standby is not in sync.
+    pub reasons: BTreeMap<Arc<str>, String>,
+    /// A standby is in sync for all topics, but the leader's copier cannot vouch for it.
+    pub doubts_protection: bool,
+    /// Why each standby has no journal.
+    pub journal_errors: BTreeMap<Arc<str>, String>,
+    /// Why switches wait or are cancelled.
+    pub switch_fault: Option<String>,
+    /// A failback is allowed, but no preferred cluster is ready for it.
+    pub defers_failback: bool,
+}
+
+impl ChainVerdict {
+    /// Whether both name the same faults, perhaps in other words.
+    pub fn has_same_faults(&self, other: &Self) -> bool {
+        self.reasons.keys().eq(other.reasons.keys())
+            && self.doubts_protection == other.doubts_protection
+            && self.journal_errors.keys().eq(other.journal_errors.keys())
+            && self.switch_fault.is_some() == other.switch_fault.is_some()
+    }
 }
 
 /// The progress of a consumer drain.

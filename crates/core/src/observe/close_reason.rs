@@ -91,11 +91,13 @@ pub enum CloseReason {
     ProxyHeader,
     /// The client uses another protocol, such as TLS on a port without it.
     NotKafka,
+    /// This instance is cut off from a cluster that the client needs, and another instance can serve it.
+    SteppedAside,
 }
 
 impl CloseReason {
     /// All reasons, in the order of their numbers.
-    pub const ALL: [CloseReason; 25] = [
+    pub const ALL: [CloseReason; 26] = [
         Self::ClientClosed,
         Self::ClientError,
         Self::BadRequest,
@@ -121,6 +123,7 @@ impl CloseReason {
         Self::Limited,
         Self::ProxyHeader,
         Self::NotKafka,
+        Self::SteppedAside,
     ];
 
     /// The word in metrics, logs and documentation.
@@ -151,6 +154,7 @@ impl CloseReason {
             Self::Limited => "limited",
             Self::ProxyHeader => "proxy_header",
             Self::NotKafka => "not_kafka",
+            Self::SteppedAside => "stepped_aside",
         }
     }
 
@@ -163,7 +167,7 @@ impl CloseReason {
             | Self::NoCluster
             | Self::BrokerClosed
             | Self::UpstreamDenied => "cluster",
-            Self::Drained | Self::OutOfResources => "pointsman",
+            Self::Drained | Self::OutOfResources | Self::SteppedAside => "pointsman",
             _ => "client",
         }
     }
@@ -182,6 +186,9 @@ impl CloseReason {
             }
             Self::Switched => "check whether the cluster carried the request out before it is repeated",
             Self::NoCluster => "see which brokers are unhealthy, and why: `pointsman status`",
+            Self::SteppedAside => {
+                "repair the network from this instance to the cluster that `pointsman status` names"
+            }
             Self::Stalled => "check the client and the network between it and Pointsman",
             Self::BrokerClosed => "see the log of the broker",
             Self::NotTls => "let the client use security.protocol=SSL or SASL_SSL",

@@ -10,7 +10,7 @@ mod mirror;
 
 pub use crate::{log::SpanUsage, producers::holders::InterruptedTransaction};
 pub use compacted::{CompactedTopics, TopicNames};
-pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting};
+pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting, Reaches};
 pub use interrupted::Interrupted;
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 

@@ -2,7 +2,10 @@
 //! since the permit ended.
 
 use super::Connection;
-use crate::{fence::no_permit, queue::WriteQueue};
+use crate::{
+    fence::{no_permit, stepped_aside},
+    queue::WriteQueue,
+};
 use pointsman_core::{fleet::Permission, observe::metrics::CloseReason};
 
 impl Connection {
@@ -28,6 +31,7 @@ impl Connection {
                 self.close(CloseReason::Switched, detail.into());
             }
             Permission::Wait if !self.subscription.is_stopping() => {}
+            _ if self.shared.is_aside() => drop(self.closing.get_or_insert_with(stepped_aside)),
             _ => drop(self.closing.get_or_insert_with(no_permit)),
         }
         false
@@ -46,8 +50,11 @@ impl Connection {
         if self.output.sent < self.produces_end {
             self.output = WriteQueue::default();
             let _ = self.client.socket().set_zero_linger();
-            let detail = "the lease of this instance ended before acknowledgements were sent";
-            self.close(CloseReason::Switched, detail.into());
+            let (reason, what) = match self.shared.is_aside() {
+                true => (CloseReason::SteppedAside, "this instance left its clients to the others"),
+                false => (CloseReason::Switched, "the lease of this instance ended"),
+            };
+            self.close(reason, format!("{what} before acknowledgements were sent"));
         }
         false
     }

@@ -4,7 +4,11 @@ use super::{
     direction::{Direction, Failed, WaitFor},
     target::{Incoming, Target, Validity, close, reset},
 };
-use crate::{fence::no_permit, shared::Shared, wake_list::Subscription};
+use crate::{
+    fence::{no_permit, stepped_aside},
+    shared::Shared,
+    wake_list::Subscription,
+};
 use pointsman_core::{
     config::OnSwitch,
     fleet::Permission,
@@ -127,6 +131,7 @@ impl Pump {
             // After a gap in the permit the newest snapshot comes first.
             Permission::Serve(_) if !self.snapshots.has_changed().unwrap_or(false) => {}
             Permission::Serve(_) | Permission::Wait => return Ok([WaitFor::Done; 2]),
+            Permission::Refuse if self.shared.is_aside() => return Err(stepped_aside()),
             Permission::Refuse => return Err(no_permit()),
         }
         let Self { shared, client, broker, up, down, .. } = self;

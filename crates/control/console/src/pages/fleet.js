@@ -38,8 +38,21 @@ export function Fleet({ status: { fleet } }) {
   return html`${heading("Fleet", html`<code>decide: ${fleet.decide}</code> · <code>on_state_loss: ${fleet.on_state_loss}</code>`)}
     ${[...ofFleet(fleet)].map(([tone, text]) => notice(tone, text))}
     ${fleet.lease !== "held" && fleet.problem && notice("plain", fleet.problem)}
-    ${facts(figures, "stats")}${card("Instances", rows)}`;
+    ${facts(figures, "stats")}${card("Instances", rows)}${card("Who reaches what", reachTable(fleet.instances))}`;
 }
+
+/** @typedef {NonNullable<Api.Status["fleet"]>["instances"][number]} Instance */
+
+/** @param {Instance[]} instances */
+function reachTable(instances) {
+  const clusters = [...new Set(instances.flatMap((i) => Object.keys(i.reaches)))].sort();
+  /** @param {string} cluster @returns {import("../ui.js").Column<Instance>} */
+  const column = (cluster) => [cluster, (i) => reach(i.reaches[cluster])];
+  return table(instances, [["Instance", (i) => i.name], ...clusters.map(column)], "No instance is known.");
+}
+
+/** @param {unknown} word */
+const reach = (word = "unknown") => badge(word === "yes" ? "good" : word === "unknown" ? "plain" : "bad", words(String(word)));
 
 /** @param {[string, unknown]} entry */
 const vote = ([cluster, standing]) =>

@@ -15,6 +15,7 @@ mod reach;
 mod rerouting;
 mod routing;
 mod usage;
+mod verdicts;
 mod witness;
 
 pub(super) use placements::check_conversion;
@@ -25,7 +26,7 @@ use super::{
     cluster::ClusterMonitor,
     context::Local,
     events::Event,
-    membership::{Commands, Figures, Fleet, FleetEffect, MigrationNotes, TrafficNotes},
+    membership::{Commands, Figures, Fleet, FleetEffect, MigrationNotes, TrafficNotes, VerdictNotes},
     one_log::{copiers::topics_in_use, synchronous::transactional_topics},
     peering::Peering,
     relay::Relay,
@@ -86,6 +87,7 @@ impl Fleet {
             checkers: BTreeMap::new(),
             is_replaceable: false,
             aside: None,
+            verdicts: VerdictNotes::default(),
             relay: Relay::default(),
             commands: Commands::default(),
             traffic: TrafficNotes::default(),
@@ -227,6 +229,7 @@ impl Fleet {
         self.learn_topics(local);
         self.exchange_traffic(local);
         self.release_facts(local);
+        self.update_verdicts(local);
         self.report(local, passed_barrier);
     }
 
@@ -348,6 +351,7 @@ impl Fleet {
             chains: chains.collect(),
             commands: self.relay.commands().collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
+            verdicts: self.verdicts.reported.clone(),
             serves_without_etcd: self.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier,
             serves_all_migrations: true,

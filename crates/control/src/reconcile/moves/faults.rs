@@ -17,9 +17,13 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Chain {
     /// Why switches of a chain wait or are cancelled.
     pub(in super::super) fn switch_fault(&self, cx: &Context<'_>) -> Option<String> {
-        let logs = self.one_log.as_ref();
-        let own = logs.and_then(|logs| logs.copiers.recovery_fault.as_ref().or(logs.fault.as_ref()));
-        self.store_fault(cx).or_else(|| own.cloned())
+        self.store_fault(cx).or_else(|| self.logs_fault().cloned())
+    }
+
+    /// Why the logs of a switch could not be made. In a fleet only the leader knows that.
+    pub(in super::super) fn logs_fault(&self) -> Option<&String> {
+        let logs = self.one_log.as_ref()?;
+        logs.copiers.recovery_fault.as_ref().or(logs.fault.as_ref())
     }
 
     /// The fault of the store, if switches of this chain depend on it. The leader of a fleet steps down instead.

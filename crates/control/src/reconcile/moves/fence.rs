@@ -237,7 +237,8 @@ impl Chain {
 
 fn cancelled(id: crate::state::chain_id::ChainId, generation: u64, why: &str) -> Event {
     let why = format!(
-        "{why}; switch again when the copy has caught up, put a topic that cannot be copied into copy.exclude, or use --force"
+        "{why}; switch again when the copy has caught up, put a topic that cannot be copied into copy.exclude, or use --force; the last two \
+         leave acknowledged records behind, which are lost if their cluster is"
     );
     tracing::error!(virtual_cluster = id.name(), "the switch was cancelled: {why}");
     Event::Behind(id, generation, Some(why))

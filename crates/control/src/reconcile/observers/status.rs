@@ -26,6 +26,7 @@ use pointsman_core::{
     },
     config::{Address, RouteConfig},
     failover::Consumers,
+    fleet::ChainVerdict,
     observe::{
         clients::Who,
         status::{
@@ -67,6 +68,8 @@ struct ChainRest {
     compacted: Compacted,
     served: Served,
     standbys: Vec<Standby>,
+    /// Only on a follower.
+    verdict: Option<ChainVerdict>,
 }
 
 impl Draft {
@@ -137,6 +140,7 @@ impl ChainRest {
             compacted: Compacted::of(chain, reconciler),
             served: chain.served_by(&reconciler.context_of(chain)),
             standbys: chain.copied_standbys(),
+            verdict: reconciler.fleet.as_ref().and_then(|fleet| fleet.leaders_verdict(&chain.id)).cloned(),
         }
     }
 
@@ -148,6 +152,9 @@ impl ChainRest {
             one_log.unread = chain.stranded.extract_if(.., is_live).collect();
             one_log.unread.retain(|left| Some(&*left.cluster) != active);
             one_log.standbys = self.standbys.iter().map(Standby::summary).collect();
+        }
+        if let Some(verdict) = &self.verdict {
+            chain.adopt(verdict);
         }
         chain.compacted_topics = self.compacted.find();
         chain.topic_differences = self.differences.of(&self.topologies, &self.served);

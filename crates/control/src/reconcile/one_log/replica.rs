@@ -192,7 +192,7 @@ pub(in super::super) fn copies_caught_up(
         };
         tracing::error!(
             virtual_cluster = chain.name(),
-            "the switch was cancelled after {patience:?}: {why}; check the replication, or force the switch"
+            "the switch was cancelled after {patience:?}: {why}; check the replication, or force the switch and lose the uncopied records"
         );
         false
     }

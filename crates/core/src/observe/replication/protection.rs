@@ -1,5 +1,6 @@
 //! Whether a chain with `replication: synchronous` would lose anything with its active cluster.
 
+use crate::fleet::ChainVerdict;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
@@ -53,6 +54,18 @@ pub struct SyncStandby {
     pub cluster: Arc<str>,
     /// Whether it has all that was acknowledged or read.
     pub in_sync: bool,
-    /// Why it has not. In a fleet the leader knows most.
+    /// Why it has not.
     pub reason: Option<String>,
+}
+
+impl Protection {
+    /// On a follower: takes in what only the leader knows. That may be seconds old, so it never adds protection.
+    pub fn adopt(&mut self, verdict: &ChainVerdict) {
+        self.protected &= !verdict.doubts_protection;
+        for standby in self.standbys.iter_mut().filter(|standby| !standby.in_sync) {
+            if let Some(reason) = verdict.reasons.get(&standby.cluster) {
+                standby.reason = Some(reason.clone());
+            }
+        }
+    }
 }

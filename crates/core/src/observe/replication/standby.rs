@@ -41,7 +41,7 @@ pub struct StandbyCopy {
     pub commits_age_seconds: Option<u64>,
     /// The size of the batches in its journal of transactions.
     pub journal_bytes: u64,
-    /// Why it has no such journal. In a fleet only the leader knows that.
+    /// Why it has no such journal. On a follower of a fleet only the status has that.
     pub journal_error: Option<String>,
     /// How much it has of all topics that have not stopped; `None`: no topic is in its first copy.
     pub first_copy_percent: Option<u64>,

@@ -1,10 +1,10 @@
 //! The fleet in the status.
 
-use super::Status;
+use super::{ChainStatus, Status};
 use crate::{
     cluster::health::Standing,
     config::{Decide, OnStateLoss},
-    fleet::{DifferingPart, Lease, lockstep::Pace},
+    fleet::{ChainVerdict, DifferingPart, Lease, Reach, Report, lockstep::Pace},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -98,6 +98,69 @@ pub struct InstanceStatus {
     pub clusters: BTreeMap<Arc<str>, Standing>,
     /// With replication: the clusters that it misses while other instances reach them, as the leader has found. Those do its work.
     pub cut_off_from: Vec<Arc<str>>,
+    /// Whether it reaches each cluster: `yes`, `no`, `unknown`, or `cut_off` once the leader has found that. All instances show the same.
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
+    pub reaches: BTreeMap<Arc<str>, Reaches>,
+}
+
+/// Whether an instance reaches a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reaches {
+    /// Its probes reach a quorum.
+    Yes,
+    /// They do not.
+    No,
+    /// They have said nothing yet.
+    Unknown,
+    /// The leader has found that it misses the cluster while others reach it.
+    CutOff,
+}
+
+impl Reaches {
+    /// The row of an instance in the table of who reaches what. A finding counts before a contact, and that before a vote.
+    pub fn row(instance: &str, report: &Report, reach: Option<Reach<'_>>) -> BTreeMap<Arc<str>, Self> {
+        let cell = |cluster: &str, standing: Standing| {
+            let contact = report.contacts.as_ref().and_then(|contacts| contacts.get(cluster));
+            match (contact.map(|contact| contact.reaches), standing) {
+                _ if reach.is_some_and(|reach| reach.is_cut_off(instance, cluster)) => Self::CutOff,
+                (Some(true), _) | (None, Standing::Quorum) => Self::Yes,
+                (Some(false), _) | (None, Standing::Lost) => Self::No,
+                (None, Standing::Unknown) => Self::Unknown,
+            }
+        };
+        report.clusters.iter().map(|(name, vote)| (name.clone(), cell(name, vote.standing))).collect()
+    }
+}
+
+impl FleetStatus {
+    /// The instances that the leader has found cut off from a cluster.
+    pub fn cut_off_from(&self, cluster: &Arc<str>) -> Vec<&Arc<str>> {
+        let found = self.instances.iter().filter(|instance| instance.cut_off_from.contains(cluster));
+        found.map(|instance| &instance.name).collect()
+    }
+
+    /// Whether the instance that answers is one of them, so that its own probes say nothing about that cluster.
+    pub fn is_cut_off(&self, cluster: &Arc<str>) -> bool {
+        self.cut_off_from(cluster).contains(&&self.instance)
+    }
+}
+
+impl ChainStatus {
+    /// On a follower: takes in what only the leader knows.
+    pub fn adopt(&mut self, verdict: &ChainVerdict) {
+        if verdict.defers_failback {
+            self.failback = None;
+        }
+        let Some(logs) = &mut self.one_log else { return };
+        logs.switch_fault.clone_from(&verdict.switch_fault);
+        for standby in &mut logs.standbys {
+            standby.journal_error = verdict.journal_errors.get(&standby.cluster).cloned();
+        }
+        if let Some(protection) = &mut logs.synchronous {
+            protection.adopt(verdict);
+        }
+    }
 }
 
 impl Status {
@@ -118,3 +181,6 @@ impl Status {
         Some(format!("instance {instance} does not reach a quorum of {}, but others do", missed.name))
     }
 }
+
+#[cfg(test)]
+mod tests;
