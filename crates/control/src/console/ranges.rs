@@ -76,7 +76,7 @@ fn of_log(logs: &OneLog, topic: &str, partition: i32) -> Vec<Range> {
     let read = log.spans().iter().filter(|span| span.is_read());
     let mut ranges: Vec<Range> = read.filter_map(|span| range(span, role(span), OPEN)).collect();
     for places in log.all_places() {
-        let valid = places.diverged.unwrap_or(OPEN);
+        let valid = places.diverged().unwrap_or(OPEN);
         ranges.extend(places.spans().iter().filter_map(|span| range(span, Role::Copy, valid)));
     }
     ranges

@@ -71,7 +71,8 @@ fn refusal(chain: &Chain, new: &Config) -> Option<&'static str> {
 fn need_of_places(logs: &ChainLogs, clusters: &[Arc<str>]) -> Option<&'static str> {
     logs.logs().iter().flat_map(|(_, logs)| logs.iter()).find_map(|log| {
         let mut places = clusters.iter().filter_map(|name| log.places(logs.id(name)?));
-        places.find_map(|of| of.diverged.map(|_| LATE).or_else(|| log.end_on(of.cluster).map(|_| SCATTERED)))
+        places
+            .find_map(|of| of.diverged().map(|_| LATE).or_else(|| log.end_on(of.cluster).map(|_| SCATTERED)))
     })
 }
 

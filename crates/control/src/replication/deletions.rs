@@ -137,7 +137,7 @@ impl Deleter {
             );
             let log = link.log(key);
             let Some(places) = log.places(link.target.id) else { continue };
-            if places.diverged.is_some() {
+            if places.diverged().is_some() {
                 return Err(link.target.transient("it has late records"));
             }
             let first = log

@@ -369,7 +369,7 @@ impl Standing {
             commits_age: common.commits_age,
         };
         let copied = places.and_then(|of| {
-            Some(of.end(offset.or(of.open().map(|open| open.real))?).min(of.diverged.unwrap_or(OPEN)))
+            Some(of.end(offset.or(of.open().map(|open| open.real))?).min(of.diverged().unwrap_or(OPEN)))
         });
         let start = link.starts(key, start.unwrap_or(0));
         let (first, end) = (log.rest_from(0, start).first, log.open().number(end.unwrap_or(0)));

@@ -418,7 +418,7 @@ impl Lane {
             let is_same = link.topic_ids(topic) == Some(of.ids)
                 && spans
                     .places(link.target.id)
-                    .filter(|places| places.diverged.is_none())
+                    .filter(|places| places.diverged().is_none())
                     .and_then(Places::shift)
                     == Some(of.cursor.shift);
             // A poll may be older than the last write.

@@ -196,8 +196,8 @@ impl Replayed {
         }
         let changes = Vec::from_iter(self.tails().filter_map(|(log, first)| {
             let before = self.link.log(&log);
-            let mut places = before.places(to).filter(|places| places.stage() == Stage::Following)?.clone();
-            (places.diverged, places.is_void) = (Some(first), true);
+            let places = before.places(to).filter(|places| places.stage() == Stage::Following)?.clone();
+            let places = places.with_void_tail(first);
             Some(Change { log, clusters: [from, to], before, kept: 0..OPEN, after: Some(places) })
         }));
         let (reply, stored) = oneshot::channel();

@@ -64,8 +64,8 @@ impl Standby {
     fn late_records(&self) -> u64 {
         let (view, target) = (self.link.view(), &self.link.target);
         let late = |topic: &str, index, log: &Log| {
-            let places = log.places(target.id).filter(|of| !of.is_void)?;
-            let numbers = places.diverged?..places.end(target.cluster.ends.end(topic, index)?);
+            let places = log.places(target.id).filter(|of| !of.is_void())?;
+            let numbers = places.diverged()?..places.end(target.cluster.ends.end(topic, index)?);
             Some(places.within(numbers).iter().map(|late| late.end.abs_diff(late.real)).sum::<u64>())
         };
         let all = view.logs.iter().flat_map(|(topic, logs)| {

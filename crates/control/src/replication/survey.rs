@@ -284,7 +284,7 @@ impl Survey {
     async fn restore_topics(&self) {
         let (link, view) = (&self.link, self.link.view());
         let topology = link.source.cluster.topology.load();
-        let is_late = |log: &log::Log| log.places(link.target.id).is_some_and(|of| of.diverged.is_some());
+        let is_late = |log: &log::Log| log.places(link.target.id).is_some_and(|of| of.diverged().is_some());
         let lacking = view.logs.iter().filter(|(topic, logs)| {
             logs.iter().skip(topology.topics.get(*topic).map_or(0, |of| of.partitions.len())).any(is_late)
         });

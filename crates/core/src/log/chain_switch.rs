@@ -1,6 +1,6 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
-use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, switch::WATCHED};
+use super::{BrokerOffset, ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, switch::GapMark};
 use crate::{TopicPartition, cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -131,6 +131,16 @@ impl ChainSwitch {
         each.chain(awaited).sum()
     }
 
+    /// Where a partition ends on `from`, if nothing can follow.
+    pub(super) fn exact_end(&self, topic: &str, partition: i32) -> Option<BrokerOffset> {
+        self.exact.get(topic, partition).map(BrokerOffset)
+    }
+
+    /// Where it ended there at the last poll.
+    pub(super) fn polled_end(&self, topic: &str, partition: i32) -> Option<BrokerOffset> {
+        self.polled.get(topic, partition).map(BrokerOffset)
+    }
+
     /// The live clusters beside `from` that still have a partition, each with its end.
     fn standbys(&self, topic: &str, partition: i32) -> impl Iterator<Item = (ClusterId, &Holding, i64)> {
         self.live.iter().filter_map(move |(cluster, holding)| {
@@ -149,7 +159,7 @@ impl ChainSwitch {
         if log.open().cluster == self.from {
             return log.clone();
         }
-        let end = log.open().real;
+        let end = log.open_start();
         log.switched(&Switch { to: self.from, end, first: log.in_doubt(end, self.seconds), rest: Vec::new() })
     }
 
@@ -173,7 +183,7 @@ impl ChainSwitch {
             let is_new = self.live.get(&self.to).is_some_and(|holding| holding.deleted.contains(topic));
             return log.before_replica(Log::replica(
                 self.to,
-                switch.first,
+                switch.first.0,
                 if is_new { 0 } else { start(self.to) },
             ));
         }
@@ -232,25 +242,25 @@ impl ChainSwitch {
                 }
                 continue;
             };
-            log = log.repeated(cluster, offsets, self.switch(&log, topic, partition).first);
+            log = log.repeated(cluster, offsets, self.switch(&log, topic, partition).first.0);
         }
         log
     }
 
     fn switch(&self, log: &Log, topic: &str, partition: i32) -> Switch {
-        let begin = log.open().real;
+        let begin = log.open_start();
         let has = |topics: &BTreeMap<Arc<str>, usize>| {
             usize::try_from(partition)
                 .is_ok_and(|index| topics.get(topic).is_some_and(|count| index < *count))
         };
         // Where there is no such partition, nothing was written.
         let nothing = self.topics.as_ref().is_some_and(|topics| !has(topics)).then_some(begin);
-        let exact = self.exact.get(topic, partition).or(nothing);
-        let (end, first) = match (exact, self.polled.get(topic, partition)) {
+        let exact = self.exact_end(topic, partition).or(nothing);
+        let (end, first) = match (exact, self.polled_end(topic, partition)) {
             (Some(end), _) => (end, log.behind(end)),
             (None, Some(end)) => (end, log.with_room(end)),
             (None, None) if self.keeps_history(topic) => {
-                (begin, log.in_doubt(begin, self.seconds).saturating_add(WATCHED))
+                (begin, GapMark::Watched.put_on(log.in_doubt(begin, self.seconds)))
             }
             (None, None) => (begin, log.in_doubt(begin, self.seconds)),
         };
@@ -270,7 +280,8 @@ impl ChainSwitch {
                         self.generation,
                     );
                 }
-                let end = if *cluster == self.from { Some(end) } else { holding.ends.get(topic, partition) };
+                let end =
+                    if *cluster == self.from { Some(end.0) } else { holding.ends.get(topic, partition) };
                 end.map(|end| self.rest(log, (*cluster, holding), end, topic, partition)).unwrap_or_default()
             });
         Switch { to: self.to, end, first, rest: unknown.chain(rest).collect() }

@@ -116,7 +116,7 @@ impl CommitCopy<'_> {
     fn stamp(&self, found: Entry) -> Option<Stamp> {
         found.stamp.or_else(|| {
             let stamp = self.log.last_stamp(&[(self.standby, found)])?;
-            let late = self.log.places(self.standby)?.diverged.unwrap_or(OPEN);
+            let late = self.log.places(self.standby)?.diverged().unwrap_or(OPEN);
             let late = self.log.replayed_number(self.standby, found.offset).unwrap_or(late);
             Some(Stamp { at: Position::main(stamp.at.number.min(late)), ..stamp })
         })

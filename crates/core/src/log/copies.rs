@@ -1,6 +1,8 @@
 //! The spans as text, for the state file and for the copies on the clusters; and what a cluster's copy adds to the others.
 
-use super::{ClusterId, Log, Places, Span, dropped::DROPPED, span::OPEN, switch::without_empty};
+use super::{
+    ClusterId, Log, Places, Span, dropped::DROPPED, places::Tail, span::OPEN, switch::without_empty,
+};
 use std::{fmt, str::FromStr};
 
 /// `first:cluster:real:end:since` for each span, with `;` between them; an open end, and a `since` of 0, are left empty. The
@@ -19,8 +21,8 @@ impl Log {
         write_spans(self.spans(), out);
         for of in self.all_places() {
             write_number("|", Some(of.cluster.0), out);
-            write_number(if of.is_whole { "/1/" } else { "/0/" }, of.diverged, out);
-            out.push_str(if of.is_void { "!/" } else { "/" });
+            write_number(if of.is_whole { "/1/" } else { "/0/" }, of.diverged(), out);
+            out.push_str(if of.is_void() { "!/" } else { "/" });
             write_spans(of.spans(), out);
         }
     }
@@ -68,13 +70,17 @@ fn places(text: &str) -> Option<Places> {
     let mut parts = text.splitn(4, '/');
     let cluster = ClusterId(parts.next()?.parse().ok()?);
     let is_whole = parts.next().filter(|flag| matches!(*flag, "0" | "1"))? == "1";
-    let number = parts.next()?;
-    let is_void = number.ends_with('!');
-    let diverged = match number.strip_suffix('!').unwrap_or(number) {
-        "" if !is_void => None,
-        number => Some(number.parse().ok().filter(|number| *number >= 0)?),
-    };
-    Some(Places { cluster, spans: spans(parts.next()?)?, is_whole, diverged, is_void })
+    let tail = tail(parts.next()?)?;
+    Some(Places { cluster, spans: spans(parts.next()?)?, is_whole, tail })
+}
+
+fn tail(text: &str) -> Option<Tail> {
+    let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number >= 0);
+    match text.strip_suffix('!') {
+        Some(from) => number(from).map(Tail::Void),
+        None if text.is_empty() => Some(Tail::None),
+        None => number(text).map(Tail::Late),
+    }
 }
 
 fn spans(text: &str) -> Option<Vec<Span>> {

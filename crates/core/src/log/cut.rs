@@ -43,8 +43,7 @@ impl Log {
         let places = self.all_places().iter().map(|places| match places.cluster {
             standby if standby.is_foreign() || places.spans.is_empty() => places.clone(),
             standby if is_emptied && !is_short => Places::none(standby),
-            _ if places.diverged.is_some_and(|from| from <= shared) => places.clone(),
-            _ => Places { diverged: Some(shared), is_void: false, ..places.clone() },
+            _ => places.clone().diverging(shared, false),
         });
         let first = (copied.max(open.first) / CUT_ROOM + 2).saturating_mul(CUT_ROOM);
         spans.push(Span::open(first, open.cluster, kept.end));

@@ -86,7 +86,7 @@ impl Logs {
 
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
-        let has_void_tail = logs.iter().flat_map(Log::all_places).any(|of| of.is_void);
+        let has_void_tail = logs.iter().flat_map(Log::all_places).any(super::Places::is_void);
         let awaits_end = logs.iter().any(Log::awaits_end);
         let first_malformed =
             (0..).zip(&*logs).find(|(_, log)| !log.is_well_formed()).map(|(index, _)| index);

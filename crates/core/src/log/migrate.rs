@@ -74,13 +74,8 @@ impl Log {
             self.spans().iter().partition(|span| is_of_chain(span.cluster));
         spans.extend(self.places(standby)?.within(before.first()?.first..OPEN));
         spans.sort_by_key(|span| span.first);
-        let left = Places {
-            cluster: before.first()?.cluster,
-            spans: before,
-            is_whole: true,
-            diverged: None,
-            is_void: false,
-        };
+        let cluster = before.first()?.cluster;
+        let left = Places { spans: before, is_whole: true, ..Places::none(cluster) };
         let others = self.all_places().iter().filter(|of| of.cluster != standby).cloned();
         Self::of(spans)?.placed(
             others

@@ -48,7 +48,7 @@ impl Log {
 
     /// Whether its text can be read back.
     pub(super) fn is_well_formed(&self) -> bool {
-        let has_sound_tail = |of: &Places| of.diverged.map_or(!of.is_void, |number| number >= 0);
+        let has_sound_tail = |of: &Places| of.diverged().is_none_or(|number| number >= 0);
         are_ordered(&self.spans)
             && self.open().end == OPEN
             && self.fits(self.all_places())

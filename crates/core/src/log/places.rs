@@ -2,7 +2,7 @@
 //!
 //! A log with places is *replicated*. A switch exchanges its spans with the places of its target.
 
-use super::{ClusterId, OPEN, Span};
+use super::{BrokerOffset, ClusterId, Generation, OPEN, Span, VirtualOffset};
 use crate::limits::COPY_FILLED_GAP;
 use pointsman_wire::crc::crc32c;
 use std::ops::Range;
@@ -14,12 +14,31 @@ pub struct Places {
     pub cluster: ClusterId,
     /// Ordered by number and by offset. Offsets between them are hidden. The last one is open.
     pub(super) spans: Vec<Span>,
-    /// Whether the first copy has ended.
+    /// Whether the first copy has ended. A copy can have any kind of tail before and after that.
     pub is_whole: bool,
-    /// The log has gone on without its records from this number on. They are late, and the copy waits for their delivery.
-    pub diverged: Option<i64>,
-    /// Those records were neither read nor acknowledged with `acks=all`, so they are discarded. Others may have their numbers.
-    pub is_void: bool,
+    /// Whether the log has gone on without some of its records.
+    pub(super) tail: Tail,
+}
+
+/// The records of a standby that the log has gone on without. The client's offset at which they begin is never negative.
+///
+/// | transition | tail afterwards |
+/// | --- | --- |
+/// | a switch or a cut: [`Places::diverging`] | late, or void after a failover in sync |
+/// | a replay begins: [`Places::with_void_tail`] | void |
+/// | the journal is recovered: [`Places::voided`] | void, if there is one |
+/// | it may have acknowledged records: [`Places::owed`] | late, if there is one |
+/// | foreign records are found: [`Places::with_foreign_tail`] | late, unless it is void |
+/// | a replay is accepted: [`Places::without_tail`] | none |
+/// | it is delivered or discarded: [`Places::continued`] | none |
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tail {
+    /// There are none.
+    None,
+    /// They are late, and the copy waits for their delivery.
+    Late(i64),
+    /// They were neither read nor acknowledged with `acks=all`, so they are discarded. Others may have their numbers.
+    Void(i64),
 }
 
 /// The stored state of a copy. The numbers are those at which the standby's tail begins.
@@ -41,27 +60,90 @@ pub enum Stage {
     Foreign(i64),
 }
 
-/// In [`Span::since`] of the open place this bit marks a foreign tail, and the low bits are its tag. No generation is so high, and a release
-/// that does not know the mark sees late records.
-const FOREIGN: u64 = 1 << 62;
+/// The tag of a foreign tail, which is stored in [`Span::since`] of the open place. A release that does not know it sees late records.
+#[derive(Debug, Clone, Copy)]
+struct ForeignTag(u32);
+
+impl ForeignTag {
+    /// No generation is so high.
+    const MARK: Generation = 1 << 62;
+
+    fn encode(self) -> Generation {
+        Self::MARK | Generation::from(self.0)
+    }
+
+    fn decode(since: Generation) -> Option<Self> {
+        u32::try_from(since ^ Self::MARK).ok().map(Self)
+    }
+}
 
 impl Places {
-    /// The state that these fields stand for.
+    /// The state of the copy.
     pub fn stage(&self) -> Stage {
-        match self.diverged {
-            Some(from) if self.foreign_tail().is_some() => Stage::Foreign(from),
-            Some(from) if self.is_void => Stage::Void(from),
-            Some(from) => Stage::Late(from),
-            None if self.spans.is_empty() => Stage::Absent,
-            None if self.open().is_none() => Stage::Closed,
-            None if self.is_whole => Stage::Following,
-            None => Stage::FirstCopy,
+        match self.tail {
+            Tail::Late(from) | Tail::Void(from) if self.foreign_tail().is_some() => Stage::Foreign(from),
+            Tail::Late(from) => Stage::Late(from),
+            Tail::Void(from) => Stage::Void(from),
+            Tail::None if self.spans.is_empty() => Stage::Absent,
+            Tail::None if self.open().is_none() => Stage::Closed,
+            Tail::None if self.is_whole => Stage::Following,
+            Tail::None => Stage::FirstCopy,
         }
+    }
+
+    /// The number from which on the log has gone on without its records.
+    pub fn diverged(&self) -> Option<i64> {
+        match self.tail {
+            Tail::None => None,
+            Tail::Late(from) | Tail::Void(from) => Some(from),
+        }
+    }
+
+    /// Whether no client is owed those records. A foreign tail may follow them.
+    pub fn is_void(&self) -> bool {
+        matches!(self.tail, Tail::Void(_))
+    }
+
+    /// The log goes on without its records from the number `shared` on. If the log `has_all_acknowledged` ones, no client is owed them.
+    /// An older tail that begins no later stays as it is, and late records stay late.
+    #[must_use]
+    pub(super) fn diverging(self, shared: i64, has_all_acknowledged: bool) -> Self {
+        let tail = match self.tail {
+            Tail::Late(from) | Tail::Void(from) if from <= shared => self.tail,
+            Tail::None | Tail::Void(_) if has_all_acknowledged => Tail::Void(shared),
+            Tail::None | Tail::Void(_) | Tail::Late(_) => Tail::Late(shared),
+        };
+        Self { tail, ..self }
+    }
+
+    /// A replay writes behind the copy, from this number on.
+    #[must_use]
+    pub fn with_void_tail(self, from: i64) -> Self {
+        Self { tail: Tail::Void(from), ..self }
+    }
+
+    /// No client is owed its tail, if it has one.
+    #[must_use]
+    pub(super) fn voided(self) -> Self {
+        Self { tail: self.diverged().map_or(Tail::None, Tail::Void), ..self }
+    }
+
+    /// Its tail, if it has one, may have acknowledged records.
+    #[must_use]
+    pub(super) fn owed(&self) -> Self {
+        Self { tail: self.diverged().map_or(Tail::None, Tail::Late), ..self.clone() }
+    }
+
+    /// Its tail has become part of the log.
+    #[must_use]
+    pub(super) fn without_tail(self) -> Self {
+        Self { tail: Tail::None, ..self }
     }
 
     /// The place of a foreign tail, and its tag.
     pub(super) fn foreign_tail(&self) -> Option<(&Span, u32)> {
-        self.open().and_then(|open| Some((open, u32::try_from(open.since ^ FOREIGN).ok()?)))
+        let open = self.open()?;
+        ForeignTag::decode(open.since).map(|tag| (open, tag.0))
     }
 
     /// The copy is right before the number `valid`, and a foreign tail begins at `offset`. The time makes its tag unique.
@@ -69,13 +151,14 @@ impl Places {
     pub(super) fn with_foreign_tail(&self, valid: i64, offset: i64, now_ms: i64) -> Self {
         let tag = crc32c([now_ms, offset, self.cluster.0.into()].map(i64::to_be_bytes).as_flattened());
         let mut spans = self.within(0..valid.min(self.end(offset)));
-        spans.push(Span { since: FOREIGN | u64::from(tag), ..Span::open(valid, self.cluster, offset) });
-        Self { spans, diverged: Some(valid), ..*self }
+        spans.push(Span { since: ForeignTag(tag).encode(), ..Span::open(valid, self.cluster, offset) });
+        let tail = if self.is_void() { Tail::Void(valid) } else { Tail::Late(valid) };
+        Self { spans, tail, ..*self }
     }
 
     /// A standby that has nothing yet.
     pub fn none(cluster: ClusterId) -> Self {
-        Self { cluster, spans: Vec::new(), is_whole: false, diverged: None, is_void: false }
+        Self { cluster, spans: Vec::new(), is_whole: false, tail: Tail::None }
     }
 
     /// The same places, which no switch may take for the whole log.
@@ -102,6 +185,12 @@ impl Places {
     /// The number after its last record, if the standby's log ends at this offset.
     pub fn end(&self, offset: i64) -> i64 {
         self.spans.iter().rfind(|span| span.real <= offset).map_or(0, |span| span.number(offset))
+    }
+
+    /// Where its copy of the log ends, and where its tail ends, if the standby's log ends at this offset. Without a tail they are equal.
+    pub(super) fn ends(&self, offset: BrokerOffset) -> (VirtualOffset, VirtualOffset) {
+        let end = self.end(offset.0);
+        (VirtualOffset(self.diverged().map_or(end, |from| from.min(end))), VirtualOffset(end))
     }
 
     /// The offset at which a reader with this number continues there. In the open place it may lie behind the copy.
@@ -135,6 +224,6 @@ impl Places {
         let mut spans = self.within(0..valid.min(next).min(self.end(offsets.end)));
         spans.retain(|span| span.end > offsets.start);
         spans.push(Span::open(next, self.cluster, offsets.end));
-        Self { spans, diverged: None, is_void: false, ..*self }
+        Self { spans, tail: Tail::None, ..*self }
     }
 }

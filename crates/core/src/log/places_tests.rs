@@ -85,3 +85,40 @@ fn readers_of_a_replicated_log_do_not_wait_until_all_groups_have_joined() {
         |text| log(text).read(Position::main(110), &clusters, |_| 0).section.map(|section| section.offset);
     assert_eq!([offset(REJOINED), offset("100:0:0:10;500:0:10:")], [Some(10), None]);
 }
+
+/// The places of a whole copy whose tail has this text.
+fn with_tail(tail: &str) -> Places {
+    log(&format!("0:0:0:|1/1/{tail}/0:1:0:")).places(STANDBY).unwrap().clone()
+}
+
+#[test]
+fn every_stored_stage_keeps_its_meaning_and_its_text() {
+    for (places, stage, is_void) in [
+        ("1/0//", Stage::Absent, false),
+        ("1/1//0:1:0:9", Stage::Closed, false),
+        ("1/0//0:1:0:", Stage::FirstCopy, false),
+        ("1/1//0:1:0:", Stage::Following, false),
+        ("1/0/5/0:1:0:", Stage::Late(5), false),
+        ("1/1/5/0:1:0:", Stage::Late(5), false),
+        ("1/0/5!/0:1:0:", Stage::Void(5), true),
+        ("1/1/5!/0:1:0:", Stage::Void(5), true),
+        ("1/1/5/5:1:7::4611686018427387913", Stage::Foreign(5), false),
+        ("1/1/5!/5:1:7::4611686018427387913", Stage::Foreign(5), true),
+    ] {
+        let text = format!("0:0:0:|{places}");
+        let read = log(&text);
+        let found = read.places(STANDBY).unwrap();
+        assert_eq!((found.stage(), found.is_void(), read.to_string()), (stage, is_void, text));
+    }
+    assert_eq!("0:0:0:|1/1/!/0:1:0:".parse::<Log>(), Err(NoLog));
+}
+
+#[test]
+fn a_switch_voids_no_late_record_and_moves_no_tail_forward() {
+    for (before, after, after_in_sync) in
+        [("", "5", "5!"), ("3", "3", "3"), ("5!", "5!", "5!"), ("7", "5", "5"), ("7!", "5", "5!")]
+    {
+        let found = [false, true].map(|is_in_sync| with_tail(before).diverging(5, is_in_sync));
+        assert_eq!(found, [after, after_in_sync].map(with_tail), "{before}");
+    }
+}

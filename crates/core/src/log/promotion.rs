@@ -1,8 +1,8 @@
 //! A switch of a replicated log: the places of the target become its spans, and the spans become places.
 
 use super::{
-    ChainSwitch, Holding, Log, Logs, OPEN, Places, Rule, Span, Stage,
-    switch::{ROOM, SCREENED},
+    BrokerOffset, ChainSwitch, Holding, Log, Logs, OPEN, Places, Rule, Span, Stage, VirtualOffset,
+    switch::GapMark,
 };
 use crate::cluster::LogOffsets;
 use crate::limits::COPY_SHORT_HISTORY;
@@ -41,9 +41,9 @@ impl ChainSwitch {
         let tail =
             tail.filter(|tail| log.places(self.to).map(Places::stage) == Some(Stage::Void(tail.start)));
         let undecided = tail.and_then(|_| self.undecided.get(topic)?.get(&partition));
-        let (mut target, mut all) = self.exchanged(log, is_scattered, tail.filter(|_| undecided.is_none()));
+        let (mut target, standbys) = self.exchanged(log, is_scattered, tail.filter(|_| undecided.is_none()));
         if tail.is_some() {
-            (target.diverged, target.is_void) = (None, false);
+            target = target.without_tail();
         }
         // Without places nobody would know of the late records.
         if !target.is_whole && !is_scattered && !log.has_diverged() && !self.is_young(log, topic, partition) {
@@ -52,11 +52,10 @@ impl ChainSwitch {
         let holding = self.live.get(&self.to).filter(|holding| !holding.deleted.contains(topic));
         let known = holding.and_then(|of| of.ends.get(topic, partition));
         let least = target.open().map(|open| open.real).or(log.end_on(self.to).filter(|end| *end < OPEN));
-        let real = known.max(least).max(tail.map(|tail| target.offset(tail.end))).unwrap_or(0);
-        let end = target.end(real);
-        let copied = target.diverged.map_or(end, |diverged| diverged.min(end));
+        let real = BrokerOffset(known.max(least).max(tail.map(|tail| target.offset(tail.end))).unwrap_or(0));
+        let (copied, end) = target.ends(real);
         let (mut spans, shared) = self.history(
-            &log.trimmed(self.to, &(0..real)),
+            &log.trimmed(self.to, &(0..real.0)),
             (&target, copied, is_scattered && !target.is_whole),
             topic,
             partition,
@@ -69,13 +68,13 @@ impl ChainSwitch {
         let is_in_sync = self.in_sync.as_ref().is_some_and(|copy| copy.is_synchronous(topic))
             && !self.unprotected.contains(topic)
             && undecided.is_none()
-            && (is_new || (target.is_whole && (target.diverged.is_none() || has_partial_replay)));
-        for late in target.within(copied..end).into_iter().filter(|_| !target.is_void) {
+            && (is_new || (target.is_whole && (target.diverged().is_none() || has_partial_replay)));
+        for late in target.within(copied.0..end.0).into_iter().filter(|_| !target.is_void()) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.
             if self.tables.contains(topic) && target.foreign_tail().is_none() {
                 spans.push(late);
             } else {
-                spans.push(Span { first, ..late });
+                spans.push(Span { first: first.0, ..late });
                 first = first.saturating_add(late.end - late.real);
             }
         }
@@ -83,10 +82,10 @@ impl ChainSwitch {
             tail.filter(|_| is_in_sync && self.in_sync.as_ref().is_some_and(|copy| copy.has_journal()));
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
         if (is_in_sync && (is_new || settled.is_some() || recovered.is_some())) || !Rule::Jump.holds() {
-            first = shared.max(log.open().first);
+            first = shared.max(VirtualOffset(log.open().first));
         } else if (settled.is_none() || self.has_overdue_copies) && target.open().is_some() && first > shared
         {
-            first = (first / ROOM + 1).saturating_mul(ROOM).saturating_add(SCREENED);
+            first = GapMark::Screened.put_on(first.rounded_up());
         }
         if is_scattered {
             // The standby's own spans may have kept it from deleting their copies.
@@ -99,19 +98,20 @@ impl ChainSwitch {
         let has_all = spans.iter().all(|span| span.cluster == self.to);
         spans.extend(log.spans().iter().filter(|span| span.cluster.is_foreign()));
         spans.sort_by_key(|span| span.first);
-        spans.push(Span::open(first, self.to, real));
+        spans.push(Span::open(first.0, self.to, real.0));
         // Other clusters may have an outcome that the journal lacked. If it was in sync, no client is owed what follows.
-        let shared = recovered.or(undecided).map_or(shared, |tail| tail.start);
-        for places in all.iter_mut().filter(|of| !of.spans.is_empty() && !of.cluster.is_foreign()) {
-            places.is_void |= recovered.is_some() && places.cluster == self.from;
-            if places.diverged.is_none_or(|before| before > shared) {
-                places.is_void = is_in_sync && (places.diverged.is_none() || places.is_void);
+        let shared = recovered.or(undecided).map_or(shared.0, |tail| tail.start);
+        let after_switch = |places: Places| {
+            if places.spans.is_empty() || places.cluster.is_foreign() {
+                return places;
             }
-            places.diverged = Some(places.diverged.map_or(shared, |before| before.min(shared)));
+            let is_source = places.cluster == self.from;
+            let places = if is_source && recovered.is_some() { places.voided() } else { places };
+            let places = places.diverging(shared, is_in_sync);
             // What it lacks could not be delivered late.
-            places.is_whole &= has_all || places.cluster == self.from;
-        }
-        Log::of(spans)?.placed(all)
+            if has_all || is_source { places } else { places.partial() }
+        };
+        Log::of(spans)?.placed(standbys.into_iter().map(after_switch).collect())
     }
 
     /// The places of the target, and those of the standbys afterwards. A replayed tail is hidden on the source,
@@ -138,10 +138,10 @@ impl ChainSwitch {
     fn history(
         &self,
         log: &Log,
-        (target, copied, stays): (&Places, i64, bool),
+        (target, copied, stays): (&Places, VirtualOffset, bool),
         topic: &str,
         partition: i32,
-    ) -> (Vec<Span>, i64) {
+    ) -> (Vec<Span>, VirtualOffset) {
         let before = |number| {
             log.own_spans()
                 .map(move |span| Span { end: span.offset(number), ..*span })
@@ -149,13 +149,14 @@ impl ChainSwitch {
         };
         if stays {
             // A span of unknown length is trimmed when its cluster is back.
-            let (open, end) =
-                (log.open(), self.exact.get(topic, partition).or(self.polled.get(topic, partition)));
-            let end = end.map_or_else(|| log.in_doubt(open.real, self.seconds), |end| open.number(end));
-            return (before(end).collect(), end);
+            let end = match self.exact_end(topic, partition).or(self.polled_end(topic, partition)) {
+                Some(end) => log.virtual_offset(end),
+                None => log.in_doubt(log.open_start(), self.seconds),
+            };
+            return (before(end.0).collect(), end);
         }
-        let lacking = target.spans.first().filter(|_| !target.is_whole && target.diverged.is_some());
-        (before(lacking.map_or(0, |span| span.first)).chain(target.within(0..copied)).collect(), copied)
+        let lacking = target.spans.first().filter(|_| !target.is_whole && target.diverged().is_some());
+        (before(lacking.map_or(0, |span| span.first)).chain(target.within(0..copied.0)).collect(), copied)
     }
 
     /// Whether the switch has come before the copy of a short log could begin.
@@ -172,13 +173,21 @@ impl ChainSwitch {
     }
 
     /// The first new number. The target has the log's records up to `shared`, and its own up to `end`.
-    fn first_after(&self, log: &Log, (shared, end): (i64, i64), topic: &str, partition: i32) -> i64 {
-        let (exact, open) = (self.exact.get(topic, partition), log.open());
-        let above = match exact.or(self.polled.get(topic, partition)).filter(|_| self.in_doubt.is_empty()) {
-            Some(known) if exact.is_some() && (shared, end) == (open.number(known), shared) => return end,
+    fn first_after(
+        &self,
+        log: &Log,
+        (shared, end): (VirtualOffset, VirtualOffset),
+        topic: &str,
+        partition: i32,
+    ) -> VirtualOffset {
+        let exact = self.exact_end(topic, partition);
+        let above = match exact.or(self.polled_end(topic, partition)).filter(|_| self.in_doubt.is_empty()) {
+            Some(known) if exact.is_some() && (shared, end) == (log.virtual_offset(known), shared) => {
+                return end;
+            }
             Some(known) => log.with_room(known),
-            None => log.in_doubt(open.real, self.seconds),
+            None => log.in_doubt(log.open_start(), self.seconds),
         };
-        above.max((end / ROOM).saturating_add(2).saturating_mul(ROOM))
+        above.max(end.with_room())
     }
 }

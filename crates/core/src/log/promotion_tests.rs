@@ -85,7 +85,7 @@ impl History {
     /// Each step copies a record or begins a place.
     fn copy(&mut self, standby: ClusterId, steps: usize) {
         for _ in 0..steps {
-            let Some(places) = self.log.places(standby).filter(|of| of.diverged.is_none()).cloned() else {
+            let Some(places) = self.log.places(standby).filter(|of| of.diverged().is_none()).cloned() else {
                 return;
             };
             let end = places.end(self.end(standby));
@@ -100,7 +100,7 @@ impl History {
 
     fn rejoin(&mut self, standby: ClusterId) {
         let places = self.log.places(standby).expect("a standby keeps its places").clone();
-        let (Some(diverged), end) = (places.diverged, places.end(self.end(standby))) else { return };
+        let (Some(diverged), end) = (places.diverged(), places.end(self.end(standby))) else { return };
         let late = self.read(&places.within(diverged..end));
         self.append(self.active(), late.into_iter().map(|(_, record)| record));
         self.place(&places, diverged.min(end));
@@ -149,7 +149,7 @@ impl History {
             Step::Failover(unpolled) => {
                 let (places, next) = (self.log.places(standby).unwrap(), self.next_number());
                 let mut copied = self.read(places.spans());
-                copied.retain(|(number, _)| *number < places.diverged.unwrap_or(OPEN));
+                copied.retain(|(number, _)| *number < places.diverged().unwrap_or(OPEN));
                 self.promote(standby, Some(unpolled));
                 assert!(self.read(self.log.spans()).starts_with(&copied), "history is missing: {}", self.log);
                 assert!(self.next_number() >= next, "a reader would skip new records: {}", self.log);

@@ -1,6 +1,10 @@
 //! Fetch: which cluster has the next record, and what its answer means in the numbers of the log.
 
-use super::{ClusterId, Clusters, Log, Position, Span, span::OPEN};
+use super::{
+    ClusterId, Clusters, Log, Position, Span,
+    span::OPEN,
+    switch::{GapMark, ROOM},
+};
 use smallvec::SmallVec;
 use std::ops::Range;
 
@@ -98,10 +102,11 @@ impl Section {
 
     /// Whether its answers have to be searched for fillers, deleted records and batches of other spans.
     pub fn is_screened(&self) -> bool {
-        use super::switch::{ROOM, SCREENED};
         !self.is_open()
             || self.skips_deleted
-            || (self.has_copies && self.span.first % ROOM == SCREENED && self.offset - self.span.real < ROOM)
+            || (self.has_copies
+                && GapMark::Screened.is_before(&self.span)
+                && self.offset - self.span.real < ROOM)
     }
 
     /// Whether its cluster can lack this offset only by retention or by a [cut](Log::after_cut).

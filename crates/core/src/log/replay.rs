@@ -72,15 +72,6 @@ impl Alias {
     }
 }
 
-impl ReplayStage {
-    pub(super) fn key(self) -> &'static str {
-        match self {
-            Self::Begun => ":begun",
-            Self::Accepted => ":accepted",
-        }
-    }
-}
-
 impl Places {
     /// The places of a source, on which the replayed numbers end at this offset. Markers and direct writes follow there as a foreign tail,
     /// whose tag names the last number.

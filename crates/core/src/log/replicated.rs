@@ -20,7 +20,7 @@ impl Log {
 
     /// Whether a standby may have records that are still to be delivered.
     pub fn has_diverged(&self) -> bool {
-        self.all_places().iter().any(|of| of.diverged.is_some())
+        self.all_places().iter().any(|of| of.diverged().is_some())
     }
 
     /// The log with these places of a standby. `None`: it cannot have any now.
@@ -70,7 +70,7 @@ impl Log {
         let known = found.and_then(|found| self.last_stamp(&[(standby, found)]));
         let is_newer = known.is_some_and(|known| age(known) > age(stamp));
         let places = self.places(standby).filter(|of| !of.spans.is_empty())?;
-        let offset = places.offset(stamp.at.number.min(places.diverged.unwrap_or(OPEN))).min(end);
+        let offset = places.offset(stamp.at.number.min(places.diverged().unwrap_or(OPEN))).min(end);
         Some(Entry { offset, stamp: Some(Stamp { home: false, ..stamp }) })
             .filter(|entry| !is_newer && found != Some(*entry))
     }

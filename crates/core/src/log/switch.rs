@@ -1,14 +1,23 @@
 //! Switches: the open span ends, and a new one begins on the cluster that producers go to.
 
-use super::{ClusterId, Generation, Log, Span, span::OPEN};
+use super::{BrokerOffset, ClusterId, Generation, Log, Span, VirtualOffset, span::OPEN};
 use smallvec::SmallVec;
 
 /// Numbers left free by a failover: more than a partition takes between two polls of its end.
 pub(super) const ROOM: i64 = 1_000_000;
-/// Added to the gap behind a span of unknown length if every reader that crosses it leaves a note. Older states lack these notes.
-pub(super) const WATCHED: i64 = ROOM / 2;
-/// Added to the first number of a span that may begin with copies, because they were in flight. Its readers must not get their fillers.
-pub(super) const SCREENED: i64 = ROOM / 4;
+/// The remainder of [`GapMark::Watched`].
+const WATCHED: i64 = ROOM / 2;
+/// The remainder of [`GapMark::Screened`].
+const SCREENED: i64 = ROOM / 4;
+
+/// A fact about the gap that a failover leaves. It is stored as the remainder, modulo [`ROOM`], of the first number behind the gap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum GapMark {
+    /// The span before it has an unknown length, and every reader that crosses the gap leaves a note. Older states lack these notes.
+    Watched,
+    /// The span behind it may begin with copies, because they were in flight. Its readers must not get their fillers.
+    Screened,
+}
 
 /// A switch of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,16 +25,16 @@ pub struct Switch {
     /// The cluster that producers go to; the same one as before, if other clusters are only taken in.
     pub to: ClusterId,
     /// End of the open span on its cluster. At a planned switch it is asked for after everything in flight has been answered; at a failover it
-    /// is the last one known, and what was written after it is late.
-    pub end: i64,
+    /// is the last one known, and what was written after it is late. It is raised to the start of that span if need be.
+    pub end: BrokerOffset,
     /// Number from which on the new spans lie: [`Log::behind`], [`Log::with_room`] or [`Log::in_doubt`]. It is raised above the end of the
-    /// open span if need be.
-    pub first: i64,
+    /// open span if need be, so no number is given twice.
+    pub first: VirtualOffset,
     /// What each reachable cluster has that stands in no span, `to` included; those of one cluster in the order of their offsets.
     pub rest: Vec<Rest>,
 }
 
-/// Records of a cluster that get a new span.
+/// Records of a cluster that get a new span. Its offsets are the broker's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rest {
     /// The cluster.
@@ -38,7 +47,7 @@ pub struct Rest {
     pub since: Generation,
 }
 
-/// What is known of a cluster that is taken in again.
+/// What is known of a cluster that is taken in again. Its offsets are the broker's.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Returned {
     /// The end of its log.
@@ -50,7 +59,50 @@ pub struct Returned {
     pub kept: Option<i64>,
 }
 
+impl GapMark {
+    /// The first number behind a gap with this mark. `first` must be a multiple of [`ROOM`].
+    pub(super) fn put_on(self, first: VirtualOffset) -> VirtualOffset {
+        debug_assert!(first.0 % ROOM == 0 || first.0 == i64::MAX, "{first:?} has a remainder already");
+        first.saturating_add(self.remainder())
+    }
+
+    /// Whether the gap before a span has this mark.
+    #[inline]
+    pub(super) fn is_before(self, span: &Span) -> bool {
+        span.first % ROOM == self.remainder()
+    }
+
+    fn remainder(self) -> i64 {
+        match self {
+            Self::Watched => WATCHED,
+            Self::Screened => SCREENED,
+        }
+    }
+}
+
+impl VirtualOffset {
+    /// The next multiple of [`ROOM`] above it.
+    pub(super) fn rounded_up(self) -> Self {
+        Self((self.0 / ROOM + 1).saturating_mul(ROOM))
+    }
+
+    /// The first multiple of [`ROOM`] that leaves more than so many numbers free.
+    pub(super) fn with_room(self) -> Self {
+        self.rounded_up().saturating_add(ROOM)
+    }
+}
+
 impl Log {
+    /// Where the open span begins on its cluster.
+    pub(super) fn open_start(&self) -> BrokerOffset {
+        BrokerOffset(self.open().real)
+    }
+
+    /// What clients see of an offset of the active cluster. One before the open span counts as its start.
+    pub(super) fn virtual_offset(&self, offset: BrokerOffset) -> VirtualOffset {
+        VirtualOffset(self.open().number(offset.0))
+    }
+
     /// What a live cluster has behind its last span, for example from an instance that had not followed yet. Of a cluster without a span
     /// nothing is taken: its first one begins at the end.
     pub fn rest(&self, cluster: ClusterId, end: i64) -> Rest {
@@ -84,33 +136,33 @@ impl Log {
     }
 
     /// The first number of a planned switch. The one at the end itself stays free, so that also an empty span has a number of its own.
-    pub fn behind(&self, end: i64) -> i64 {
-        self.open().number(end).saturating_add(1)
+    pub fn behind(&self, end: BrokerOffset) -> VirtualOffset {
+        self.virtual_offset(end).saturating_add(1)
     }
 
     /// The first number of a failover: above what clients may have been shown after the last known end.
-    pub fn with_room(&self, end: i64) -> i64 {
-        (self.open().number(end) / ROOM).saturating_add(2).saturating_mul(ROOM)
+    pub fn with_room(&self, end: BrokerOffset) -> VirtualOffset {
+        self.virtual_offset(end).with_room()
     }
 
     /// The first number if a cluster that cannot be asked may know spans that nobody else does: above all others, as long as no partition takes a
     /// million records a second for ever. `seconds` since a fixed day.
-    pub fn in_doubt(&self, end: i64, seconds: u32) -> i64 {
-        self.with_room(end).max(i64::from(seconds).saturating_mul(ROOM))
+    pub fn in_doubt(&self, end: BrokerOffset, seconds: u32) -> VirtualOffset {
+        self.with_room(end).max(VirtualOffset(i64::from(seconds).saturating_mul(ROOM)))
     }
 
     /// The log after a switch.
     #[must_use]
     pub fn switched(&self, switch: &Switch) -> Self {
         let mut spans = self.spans().to_vec();
-        let closed = switch.end.clamp(self.open().real, OPEN - 1);
+        let closed = switch.end.clamp(self.open_start(), BrokerOffset(OPEN - 1));
         if let Some(open) = spans.last_mut() {
-            open.end = closed;
+            open.end = closed.0;
         }
         let mut rest = switch.rest.clone();
         for rest in &mut rest {
             if rest.cluster == self.open().cluster && rest.since == 0 {
-                rest.from = rest.from.min(closed);
+                rest.from = rest.from.min(closed.0);
             }
             for span in spans.iter_mut().filter(|span| span.cluster == rest.cluster) {
                 span.real = span.real.min(rest.from);
@@ -123,7 +175,7 @@ impl Log {
         for Rest { cluster, from, end, since } in
             rest.into_iter().filter(|rest| rest.from < rest.end || rest.since > 0)
         {
-            spans.push(Span { end, since, ..Span::open(first, cluster, from) });
+            spans.push(Span { end, since, ..Span::open(first.0, cluster, from) });
             first = first.saturating_add(end - from).saturating_add(1);
         }
         // Of a cluster whose end nobody knows, everything is offered that stands in no span.
@@ -131,7 +183,7 @@ impl Log {
             spans.iter().rfind(|span| span.cluster == switch.to).map_or((0, 0), |span| (span.end, span.since))
         };
         let (real, since) = to.map_or_else(last, |rest| (rest.from, rest.since));
-        spans.push(Span { since, ..Span::open(first, switch.to, real) });
+        spans.push(Span { since, ..Span::open(first.0, switch.to, real) });
         // Numbers never run out: that would take 292 years at a thousand million records a second.
         Self::of(without_empty(spans)).unwrap_or_else(|| self.clone())
     }

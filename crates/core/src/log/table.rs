@@ -4,7 +4,7 @@
 
 use super::{
     ChainSwitch, ClusterId, Clusters, Log, Logs, OPEN, Span, Switch,
-    switch::{ROOM, WATCHED, without_empty},
+    switch::{GapMark, ROOM, without_empty},
 };
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::ops::Range;
@@ -78,10 +78,10 @@ impl Log {
         if self.awaits_end() {
             spans.truncate(spans.len() - 2);
         } else if let Some(open) = spans.last_mut() {
-            open.end = switch.end.max(open.real);
+            open.end = switch.end.0.max(open.real);
         }
         let known = spans.iter().rfind(|span| span.cluster == switch.to).map_or(0, |span| span.end);
-        let open = Span::open(switch.first, switch.to, real.unwrap_or(known));
+        let open = Span::open(switch.first.0, switch.to, real.unwrap_or(known));
         if real.is_some() {
             spans.push(open);
             spans = without_empty(spans);
@@ -165,7 +165,7 @@ impl Log {
     pub fn is_watched(&self, span: &Span) -> bool {
         let next = self.spans().iter().find(|next| next.first > span.first);
         self.unmeasured().any(|(of, was_polled)| of == span && !was_polled)
-            && next.is_some_and(|next| next.first % ROOM == WATCHED)
+            && next.is_some_and(|next| GapMark::Watched.is_before(next))
     }
 
     /// Like [`Log::including_lost`], for a [watched](Self::is_watched) span.

@@ -13,7 +13,8 @@ fn clusters() -> Clusters {
 fn moved() -> (Log, Clusters) {
     let log = Log::new(A);
     let rest = vec![log.rest(A, 200), log.rest(B, 70)];
-    let log = log.switched(&Switch { to: B, end: 200, first: log.behind(200), rest });
+    let log =
+        log.switched(&Switch { to: B, end: BrokerOffset(200), first: log.behind(BrokerOffset(200)), rest });
     let mut clusters = clusters();
     clusters.home = B;
     (log, clusters)
@@ -22,11 +23,16 @@ fn moved() -> (Log, Clusters) {
 /// A dies when 195 records of it are known, B takes 50, and A is taken in again with all its 200 records.
 fn returned() -> (Log, Clusters) {
     let log = Log::new(A);
-    let log =
-        log.switched(&Switch { to: B, end: 195, first: log.with_room(195), rest: vec![log.rest(B, 0)] });
+    let log = log.switched(&Switch {
+        to: B,
+        end: BrokerOffset(195),
+        first: log.with_room(BrokerOffset(195)),
+        rest: vec![log.rest(B, 0)],
+    });
     let late = log.late(A, &Returned { end: 200, passed: Some(190), kept: None }, 3);
     let rest = late.into_iter().chain([log.rest(B, 50)]).collect();
-    let log = log.switched(&Switch { to: A, end: 50, first: log.behind(50), rest });
+    let log =
+        log.switched(&Switch { to: A, end: BrokerOffset(50), first: log.behind(BrokerOffset(50)), rest });
     let mut clusters = clusters();
     clusters.take_in(A, 3);
     clusters.joining = None;
@@ -98,7 +104,12 @@ fn a_span_can_begin_amid_a_batch() {
 fn what_a_producer_writes_has_a_number_also_after_the_next_switch() {
     let (log, _) = moved();
     assert_eq!((log.written(B, 75), log.written(A, 150)), (206, 150));
-    let same = log.switched(&Switch { to: B, end: 80, first: log.behind(80), rest: vec![log.rest(B, 80)] });
+    let same = log.switched(&Switch {
+        to: B,
+        end: BrokerOffset(80),
+        first: log.behind(BrokerOffset(80)),
+        rest: vec![log.rest(B, 80)],
+    });
     assert_eq!((same.written(B, 75), same.written(B, 80)), (206, 212));
 }
 
@@ -191,10 +202,14 @@ fn a_member_of_before_a_cluster_came_back_does_not_commit_there() {
 #[test]
 fn offsets_that_a_cluster_gives_again_are_not_taken_for_read() {
     let log = Log::new(A);
-    let log =
-        log.switched(&Switch { to: B, end: 200, first: log.with_room(200), rest: vec![log.rest(B, 0)] });
+    let log = log.switched(&Switch {
+        to: B,
+        end: BrokerOffset(200),
+        first: log.with_room(BrokerOffset(200)),
+        rest: vec![log.rest(B, 0)],
+    });
     let rest = log.late(A, &Returned { end: 180, passed: None, kept: Some(180) }, 3);
-    let log = log.switched(&Switch { to: A, end: 0, first: log.behind(0), rest });
+    let log = log.switched(&Switch { to: A, end: BrokerOffset(0), first: log.behind(BrokerOffset(0)), rest });
     let mut clusters = clusters();
     clusters.take_in(A, 3);
     let standing = log.standing(&clusters, &[(A, entry(200, 1, true, 200))]).expect("a known group");
@@ -248,6 +263,11 @@ fn spans_that_share_a_number_are_no_log() {
 fn a_copy_adds_the_spans_that_only_its_cluster_knows() {
     let (log, _) = moved();
     let older = Log::new(A);
-    let doubt = older.switched(&Switch { to: A, end: 200, first: older.in_doubt(200, 9), rest: Vec::new() });
+    let doubt = older.switched(&Switch {
+        to: A,
+        end: BrokerOffset(200),
+        first: older.in_doubt(BrokerOffset(200), 9),
+        rest: Vec::new(),
+    });
     assert_eq!(doubt.merged(&log, B, 75).to_string(), "0:0:0:200;201:1:70:75;9000000:0:200:");
 }

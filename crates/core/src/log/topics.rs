@@ -1,8 +1,16 @@
-//! Topics that are deleted and created again, which gives their offsets a second meaning.
+//! What the state keeps about the topics of a chain, beside their logs.
+//!
+//! Above all it tells apart topics that are deleted and created again, which gives their offsets a second meaning.
 
 mod commits;
+mod stored;
+#[cfg(test)]
+mod tests;
+mod values;
 
-use super::{ClusterId, Deletion, Entry, Generation, Log, Logs, Replay, ReplayStage, settings::Ledger};
+use super::{
+    ClusterId, Corrections, Deletion, Entry, Generation, Log, Logs, Replay, ReplayStage, settings::Ledger,
+};
 use crate::{
     cluster::{
         CleanupPolicies, LogOffsets,
@@ -10,67 +18,72 @@ use crate::{
     },
     limits::PASSED_OVER_REPORTED,
 };
-use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     iter::repeat,
     sync::Arc,
 };
 use uuid::Uuid;
+use values::{ByName, Handover, Json, LazyLedger, PassedOver, Replays, Settled, Unknown};
 
-/// Compacted topics are stored as the topics of this cluster, which no chain has, so that every release reads the state. In the place of
-/// its id, a topic has nothing or `records@seconds`: see [`Topics::passed_over`].
-const COMPACTED: ClusterId = ClusterId::RETIRED;
-/// The [`Ledger`] of each copied topic is stored in the same way, as JSON. A release that does not know it keeps it with its topic.
-const LEDGERS: ClusterId = ClusterId(0x7fff);
-/// The same for [`Topics::last_deletion`], as `cluster@generation`.
-const LAST_DELETIONS: ClusterId = ClusterId(0x7ffe);
-/// The same for [`Topics::orphans`].
-const ORPHANS: ClusterId = ClusterId(0x7ffd);
-/// The same for [`Topics::handed_over`], under an empty name.
-const HANDOVER: ClusterId = ClusterId(0x7ffc);
-/// The key of [`Topics::had_unprotected`] there. No topic has this name.
-const UNPROTECTED: &str = "!unprotected";
-/// The same for [`Topics::waiting`].
-const WAITING: ClusterId = ClusterId(0x7fe1);
-/// The same for [`Topics::replay`], as JSON under names that no topic can have.
-const REPLAYS: ClusterId = ClusterId(0x7fe0);
-
-/// Which topic of each cluster the spans refer to, and which topics are compacted.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// Which topic of each cluster the spans refer to, and what else is stored of topics. The module `stored` has the format.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topics {
     /// The id of each topic that has a log. Kafka before 2.8 reports the nil id.
-    ids: BTreeMap<ClusterId, BTreeMap<Arc<str>, String>>,
+    ids: BTreeMap<ClusterId, BTreeMap<Arc<str>, Uuid>>,
     /// Topics whose logs began again at 0: on which cluster, and when.
     restarted: BTreeMap<Arc<str>, (ClusterId, Generation)>,
     /// Only with `replication: asynchronous`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub deletions: super::DueDeletions,
+    /// The compacted topics.
+    tables: ByName<Option<PassedOver>>,
+    /// Where the spans end that a cluster has emptied.
+    emptied: BTreeMap<ClusterId, BTreeMap<Arc<str>, EmptiedEnds>>,
+    /// The settings of each copied topic.
+    ledgers: ByName<LazyLedger>,
+    /// See [`Topics::last_deletion`].
+    last_deletions: ByName<(ClusterId, Generation)>,
+    /// See [`Topics::orphans`].
+    orphans: ByName<ClusterId>,
+    /// See [`Topics::waiting`].
+    waiting: ByName<ClusterId>,
+    /// `None` until something is noted.
+    handover: Option<Handover>,
+    /// `None` until the first replay.
+    replays: Option<Replays>,
+    /// By group. With the names of the groups, their texts take at most [`COPY_CORRECTION_BYTES`](crate::limits::COPY_CORRECTION_BYTES).
+    corrections: ByName<Json<Corrections>>,
+    /// See [`Topics::is_settled`].
+    settled: ByName<Settled>,
+    /// The sections of a later release, by their stored id. Each entry ends with the topic of its name.
+    unknown: BTreeMap<u16, Unknown>,
 }
+
+/// A client's offset for each partition of a topic. Unlike a broker's offset, it never stands for another record.
+type EmptiedEnds = Arc<[i64]>;
 
 impl Topics {
     /// Whether nothing is known.
     pub fn is_empty(&self) -> bool {
-        self.ids.is_empty() && self.restarted.is_empty() && self.deletions.is_empty()
+        *self == Self::default()
     }
 
     /// Whether a topic is compacted.
     pub fn is_table(&self, topic: &str) -> bool {
-        self.ids.get(&COMPACTED).is_some_and(|tables| tables.contains_key(topic))
+        self.tables.get(topic).is_some()
     }
 
     /// The compacted topics.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.ids.get(&COMPACTED).into_iter().flat_map(BTreeMap::keys)
+        self.tables.iter().map(|(topic, _)| topic)
     }
 
     /// Sets whether a topic is compacted.
     pub fn set_table(&mut self, topic: &Arc<str>, is_table: bool) {
         if is_table {
-            self.ids.entry(COMPACTED).or_default().entry(topic.clone()).or_default();
+            self.tables.edit().entry(topic.clone()).or_default();
         } else {
-            self.forget_id(COMPACTED, topic);
+            self.tables.remove(topic);
         }
     }
 
@@ -104,8 +117,7 @@ impl Topics {
             });
             let found: Vec<i64> = found.collect();
             if found != known {
-                let text = found.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
-                Arc::make_mut(self).ids.entry(emptied_key(cluster)).or_default().insert(topic.clone(), text);
+                Arc::make_mut(self).emptied.entry(cluster).or_default().insert(topic.clone(), found.into());
                 changed = true;
             }
         }
@@ -120,29 +132,27 @@ impl Topics {
     }
 
     fn emptied(&self, cluster: ClusterId, topic: &str) -> impl Iterator<Item = i64> {
-        let text = self.ids.get(&emptied_key(cluster)).and_then(|topics| topics.get(topic));
-        text.into_iter().flat_map(|text| text.split(',')).map(|number| number.parse().unwrap_or(0))
+        let ends = self.emptied.get(&cluster).and_then(|topics| topics.get(topic));
+        ends.into_iter().flat_map(|ends| ends.iter().copied())
     }
 
     /// How many records of a compacted topic its readers may have passed over lately. `now`: seconds of Unix time.
     pub fn passed_over(&self, topic: &str, now: u64) -> u64 {
-        let read = || {
-            let (records, at) = self.ids.get(&COMPACTED)?.get(topic)?.split_once('@')?;
-            let is_recent = now.saturating_sub(at.parse().ok()?) < PASSED_OVER_REPORTED.as_secs();
-            records.parse().ok().filter(|_| is_recent)
-        };
-        read().unwrap_or(0)
+        match self.tables.get(topic) {
+            Some(Some(last)) if now.saturating_sub(last.at) < PASSED_OVER_REPORTED.as_secs() => last.records,
+            _ => 0,
+        }
     }
 
     /// Adds to [`Topics::passed_over`].
     pub fn add_passed_over(&mut self, topic: &Arc<str>, records: u64, now: u64) {
         let records = self.passed_over(topic, now).saturating_add(records);
-        self.ids.entry(COMPACTED).or_default().insert(topic.clone(), format!("{records}@{now}"));
+        self.tables.insert(topic, Some(PassedOver { records, at: now }));
     }
 
     /// Whether anything is known of a topic's settings.
     pub fn has_ledger(&self, topic: &str) -> bool {
-        self.ids.get(&LEDGERS).is_some_and(|ledgers| ledgers.contains_key(topic))
+        self.ledgers.get(topic).is_some()
     }
 
     /// What is known of a topic's settings.
@@ -150,24 +160,20 @@ impl Topics {
     /// # Errors
     /// The stored text is no ledger of this release.
     pub fn ledger(&self, topic: &str) -> Result<Option<Ledger>, serde_json::Error> {
-        self.ids
-            .get(&LEDGERS)
-            .and_then(|ledgers| ledgers.get(topic))
-            .map(|text| serde_json::from_str(text))
-            .transpose()
+        self.ledgers.get(topic).map(LazyLedger::parse).transpose()
     }
 
     /// The ledgers that have this word. The others are not parsed.
     pub fn ledgers_with(&self, word: &str) -> Vec<(Arc<str>, Ledger)> {
-        let all = self.ids.get(&LEDGERS).into_iter().flatten().filter(|(_, text)| text.contains(word));
-        all.filter_map(|(topic, text)| Some((topic.clone(), serde_json::from_str(text).ok()?))).collect()
+        let all = self.ledgers.iter().filter(|(_, ledger)| ledger.mentions(word));
+        all.filter_map(|(topic, ledger)| Some((topic.clone(), ledger.parse().ok()?))).collect()
     }
 
     /// Replaces the ledger of a topic, if that is still `before`. Returns whether it was.
     pub fn replace_ledger(&mut self, topic: &Arc<str>, before: Option<&Ledger>, after: &Ledger) -> bool {
         let is_current = self.ledger(topic).is_ok_and(|stored| stored.as_ref() == before);
-        let Some(text) = serde_json::to_string(after).ok().filter(|_| is_current) else { return false };
-        self.ids.entry(LEDGERS).or_default().insert(topic.clone(), text);
+        let Some(after) = LazyLedger::new(after).ok().filter(|_| is_current) else { return false };
+        self.ledgers.insert(topic, after);
         true
     }
 
@@ -177,7 +183,7 @@ impl Topics {
         for topic in logs.iter().filter_map(|(topic, _)| topology.topics.get(topic)) {
             if self.ids.get(&cluster).is_none_or(|ids| !ids.contains_key(&topic.name)) {
                 let ids = Arc::make_mut(self).ids.entry(cluster).or_default();
-                ids.insert(topic.name.clone(), topic.id.simple().to_string());
+                ids.insert(topic.name.clone(), topic.id);
                 is_new = true;
             }
         }
@@ -188,19 +194,19 @@ impl Topics {
     pub fn deleted(&self, cluster: ClusterId, topology: &Topology) -> BTreeSet<Arc<str>> {
         let known = self.ids.get(&cluster).into_iter().flatten();
         let deleted =
-            known.filter(|(topic, id)| topology.topics.get(*topic).is_none_or(|t| is_other(id, t.id)));
+            known.filter(|(topic, id)| topology.topics.get(*topic).is_none_or(|t| is_other(**id, t.id)));
         deleted.map(|(topic, _)| topic.clone()).collect()
     }
 
     /// The id of the topic that the spans and places on a cluster refer to; nil: unknown.
     pub fn id(&self, cluster: ClusterId, topic: &str) -> Uuid {
-        self.ids.get(&cluster).and_then(|ids| Uuid::try_parse(ids.get(topic)?).ok()).unwrap_or_default()
+        self.ids.get(&cluster).and_then(|ids| ids.get(topic)).copied().unwrap_or_default()
     }
 
     /// Whether a cluster has another topic of this name than the spans refer to.
     pub fn is_replaced(&self, cluster: ClusterId, topic: &str, topology: &Topology) -> bool {
         let known = self.ids.get(&cluster).and_then(|ids| ids.get(topic));
-        known.zip(topology.topics.get(topic)).is_some_and(|(known, found)| is_other(known, found.id))
+        known.zip(topology.topics.get(topic)).is_some_and(|(known, found)| is_other(*known, found.id))
     }
 
     /// No span refers to the former topic of a cluster any more.
@@ -210,28 +216,46 @@ impl Topics {
         }
     }
 
-    /// Forgets the topics that are not among these.
+    /// Forgets the topics that are not among these. [`Topics::handed_over`] counts as a topic with an empty name.
     pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
-        self.ids
-            .iter_mut()
-            .filter(|(key, _)| ![commits::CORRECTIONS, REPLAYS].contains(key))
-            .for_each(|(_, ids)| ids.retain(|topic, _| **topic == *UNPROTECTED || keep(topic)));
+        self.ids.values_mut().for_each(|ids| ids.retain(|topic, _| keep(topic)));
+        self.emptied.values_mut().for_each(|ends| ends.retain(|topic, _| keep(topic)));
+        self.unknown.values_mut().for_each(|entries| entries.retain(|topic, _| keep(topic)));
+        self.tables.retain(&keep);
+        self.ledgers.retain(&keep);
+        self.orphans.retain(&keep);
+        self.waiting.retain(&keep);
+        self.settled.retain(&keep);
+        self.last_deletions.retain(&keep);
         self.restarted.retain(|topic, _| keep(topic));
+        if let Some(handover) = &mut self.handover {
+            handover.term = handover.term.filter(|_| keep(""));
+            handover.unknown.retain(|name, _| keep(name));
+        }
     }
 
     /// The logs of a topic begin again at 0, on the active cluster.
     pub fn restart(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
-        self.ids
-            .iter_mut()
-            .filter(|(key, _)| ![LAST_DELETIONS, commits::CORRECTIONS].contains(key))
-            .for_each(|(_, ids)| drop(ids.remove(topic)));
+        for ids in self.ids.values_mut() {
+            ids.remove(topic);
+        }
+        for ends in self.emptied.values_mut() {
+            ends.remove(topic);
+        }
+        for entries in self.unknown.values_mut() {
+            entries.remove(topic);
+        }
+        self.tables.remove(topic);
+        self.ledgers.remove(topic);
+        self.orphans.remove(topic);
+        self.waiting.remove(topic);
+        self.settled.remove(topic);
         self.restarted.insert(topic.clone(), (cluster, generation));
     }
 
     /// On which cluster a topic of this name was last known to be deleted, and when that was decided.
     pub fn last_deletion(&self, topic: &str) -> Option<(ClusterId, Generation)> {
-        let (cluster, generation) = self.ids.get(&LAST_DELETIONS)?.get(topic)?.split_once('@')?;
-        Some((ClusterId(cluster.parse().ok()?), generation.parse().ok()?))
+        self.last_deletions.get(topic).copied()
     }
 
     /// The generation of that deletion, or 0.
@@ -241,16 +265,13 @@ impl Topics {
 
     /// Sets [`Topics::last_deletion`].
     pub fn note_deletion(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
-        self.ids
-            .entry(LAST_DELETIONS)
-            .or_default()
-            .insert(topic.clone(), format!("{}@{generation}", cluster.0));
+        self.last_deletions.insert(topic, (cluster, generation));
         self.set_orphan(topic, None);
     }
 
     /// The topics that clients have deleted since an earlier state.
     pub fn deleted_since(&self, earlier: &Self) -> Vec<Arc<str>> {
-        let all = self.ids.get(&LAST_DELETIONS).into_iter().flat_map(BTreeMap::keys);
+        let all = self.last_deletions.iter().map(|(topic, _)| topic);
         all.filter(|topic| self.incarnation(topic) > earlier.incarnation(topic)).cloned().collect()
     }
 
@@ -270,85 +291,80 @@ impl Topics {
 
     /// The topics whose copy has outlived them, each with the cluster that has deleted or lost it while it was active.
     pub fn orphans(&self) -> impl Iterator<Item = (&Arc<str>, ClusterId)> {
-        let all = self.ids.get(&ORPHANS).into_iter().flat_map(BTreeMap::keys);
-        all.filter_map(|topic| Some((topic, self.orphaned_by(topic)?)))
+        self.orphans.iter().map(|(topic, cluster)| (topic, *cluster))
     }
 
     /// That cluster, for one of the [`Topics::orphans`].
     pub fn orphaned_by(&self, topic: &str) -> Option<ClusterId> {
-        self.ids.get(&ORPHANS)?.get(topic)?.parse().ok().map(ClusterId)
+        self.orphans.get(topic).copied()
     }
 
     /// Sets [`Topics::orphaned_by`].
     pub fn set_orphan(&mut self, topic: &Arc<str>, by: Option<ClusterId>) {
         match by {
-            Some(cluster) => {
-                drop(self.ids.entry(ORPHANS).or_default().insert(topic.clone(), cluster.0.to_string()));
-            }
-            None => self.forget_id(ORPHANS, topic),
+            Some(cluster) => self.orphans.insert(topic, cluster),
+            None => self.orphans.remove(topic),
         }
     }
 
     /// The synchronous topics that were unprotected at a failover, each with the cluster that has their last records. They are not served.
     pub fn waiting(&self) -> impl Iterator<Item = (&Arc<str>, ClusterId)> {
-        let all = self.ids.get(&WAITING).into_iter().flatten();
-        all.filter_map(|(topic, cluster)| Some((topic, ClusterId(cluster.parse().ok()?))))
+        self.waiting.iter().map(|(topic, cluster)| (topic, *cluster))
     }
 
     /// Whether a topic is one of those.
     #[inline]
     pub fn is_waiting(&self, topic: &str) -> bool {
-        self.ids.get(&WAITING).is_some_and(|all| all.contains_key(topic))
+        self.waiting.get(topic).is_some()
     }
 
     /// Adds a topic to those, or with `None` removes it.
     pub fn set_waiting(&mut self, topic: &Arc<str>, cluster: Option<ClusterId>) {
         match cluster {
             Some(cluster) => {
-                self.ids.entry(WAITING).or_default().entry(topic.clone()).or_insert(cluster.0.to_string());
+                self.waiting.edit().entry(topic.clone()).or_insert(cluster);
             }
-            None => self.forget_id(WAITING, topic),
+            None => self.waiting.remove(topic),
         }
     }
 
     /// The last term that a planned switch has ended with all acknowledged records and commits on its target.
     pub fn handed_over(&self) -> Option<u32> {
-        self.ids.get(&HANDOVER)?.get("")?.parse().ok()
+        self.handover.as_ref()?.term
     }
 
-    /// Sets [`Topics::handed_over`].
+    /// Sets [`Topics::handed_over`], and clears [`Topics::had_unprotected`].
     pub fn note_handover(&mut self, term: u32) {
-        self.ids.insert(HANDOVER, [("".into(), term.to_string())].into());
+        self.handover = Some(Handover { term: Some(term), ..Handover::default() });
     }
 
     /// Whether some synchronous topic was not in sync at the last failover.
     pub fn had_unprotected(&self) -> bool {
-        self.ids.get(&HANDOVER).is_some_and(|all| all.contains_key(UNPROTECTED))
+        self.handover.as_ref().is_some_and(|handover| handover.had_unprotected)
     }
 
     /// Sets [`Topics::had_unprotected`].
     pub fn set_had_unprotected(&mut self, had: bool) {
-        match had {
-            true => drop(self.ids.entry(HANDOVER).or_default().insert(UNPROTECTED.into(), String::new())),
-            false => self.forget_id(HANDOVER, UNPROTECTED),
+        if had || self.handover.is_some() {
+            self.handover.get_or_insert_default().had_unprotected = had;
         }
     }
 
     /// The last replay that has reached a stage.
     pub fn replay(&self, stage: ReplayStage) -> Option<Replay> {
-        serde_json::from_str(self.ids.get(&REPLAYS)?.get(stage.key())?).ok()
+        self.replays.as_ref()?.get(stage).cloned()
     }
 
     /// Whether the last switch has had a replay.
     pub(crate) fn has_accepted_replay(&self) -> bool {
-        self.ids.get(&REPLAYS).is_some_and(|all| all.contains_key(ReplayStage::Accepted.key()))
+        self.replays.as_ref().is_some_and(|replays| replays.accepted.is_some())
     }
 
     /// Sets [`Topics::replay`].
     pub fn set_replay(&mut self, stage: ReplayStage, replay: Option<&Replay>) {
-        match replay.and_then(|replay| serde_json::to_string(replay).ok()) {
-            Some(text) => drop(self.ids.entry(REPLAYS).or_default().insert(stage.key().into(), text)),
-            None => self.forget_id(REPLAYS, stage.key()),
+        let replay = replay.and_then(|replay| Json::new(replay.clone()).ok());
+        if replay.is_some() || self.replays.is_some() {
+            self.replays.get_or_insert_default().set(stage, replay);
         }
     }
 
@@ -369,12 +385,6 @@ impl Topics {
     }
 }
 
-/// The spans that a cluster has emptied are stored like [`COMPACTED`], under this id. A topic has the number at which they end for each
-/// partition. Unlike an offset, a number never stands for another record.
-fn emptied_key(cluster: ClusterId) -> ClusterId {
-    ClusterId((COMPACTED.0 - 1).saturating_sub(cluster.0))
-}
-
-fn is_other(known: &str, id: Uuid) -> bool {
-    Uuid::try_parse(known).is_ok_and(|known| known != id && !known.is_nil() && !id.is_nil())
+fn is_other(known: Uuid, id: Uuid) -> bool {
+    known != id && !known.is_nil() && !id.is_nil()
 }

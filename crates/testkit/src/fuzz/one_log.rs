@@ -2,7 +2,7 @@
 
 use super::{input::Input, make};
 use crate::rng::Rng;
-use pointsman_core::log::{ClusterId, Clusters, Log, Member, OPEN, Position, Returned, Switch};
+use pointsman_core::log::{BrokerOffset, ClusterId, Clusters, Log, Member, OPEN, Position, Returned, Switch};
 
 const CLUSTERS: u16 = 3;
 /// Switches of one input, at most.
@@ -45,7 +45,7 @@ fn number(input: &mut Input<'_>) -> i64 {
 }
 
 fn switched(log: &Log, input: &mut Input<'_>, generation: u64) -> Log {
-    let end = number(input);
+    let end = BrokerOffset(number(input));
     let first = match input.byte() % 3 {
         0 => log.behind(end),
         1 => log.with_room(end),
@@ -58,9 +58,9 @@ fn switched(log: &Log, input: &mut Input<'_>, generation: u64) -> Log {
         let is_left = cluster == log.open().cluster;
         match input.byte() % 4 {
             0 => {}
-            1 => rest.push(log.rest(cluster, if is_left { end } else { own })),
+            1 => rest.push(log.rest(cluster, if is_left { end.0 } else { own })),
             kind => {
-                let (end, kept) = if is_left { (end, kept.min(end)) } else { (own.max(kept), kept) };
+                let (end, kept) = if is_left { (end.0, kept.min(end.0)) } else { (own.max(kept), kept) };
                 let returned = Returned { end, passed: Some(passed), kept: (kind == 2).then_some(kept) };
                 rest.extend(log.late(cluster, &returned, generation));
             }

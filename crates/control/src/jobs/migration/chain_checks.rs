@@ -37,7 +37,7 @@ pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
     let is_behind = |log: &Log| {
         log.all_places().iter().any(|of| {
             logs.term(of.cluster).is_some()
-                && (of.diverged.is_some() || (!of.is_whole && of.open().is_some()))
+                && (of.diverged().is_some() || (!of.is_whole && of.open().is_some()))
         })
     };
     if let Some(topic) =

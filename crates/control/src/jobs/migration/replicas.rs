@@ -73,5 +73,5 @@ pub(super) async fn check_first_copy(run: &Run, of: &VirtualCluster, topic: &str
 /// Whether a standby with this end has the records before the number `cut`.
 fn has_copy(log: &Log, (standby, end): (ClusterId, i64), cut: i64) -> bool {
     let needed = log.end_before(cut).min(cut);
-    log.places(standby).is_some_and(|of| of.is_whole && of.diverged.is_none() && of.end(end) >= needed)
+    log.places(standby).is_some_and(|of| of.is_whole && of.diverged().is_none() && of.end(end) >= needed)
 }

@@ -195,7 +195,7 @@ impl ChainLogs {
             is_shorter |= members.iter().any(|(id, standby)| {
                 let copy = log
                     .places(*id)
-                    .filter(|places| places.diverged.is_none())
+                    .filter(|places| places.diverged().is_none())
                     .zip(standby.shared.ends.end(topic, index));
                 copy.is_some_and(|(places, copied)| end < log.open().offset(places.end(copied)))
             });

@@ -7,7 +7,7 @@ use crate::{
 };
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
-    log::ReplayStage,
+    log::{ReplayStage, SyncScope},
     observe::status::{Interrupted, InterruptedTransaction},
 };
 use std::{sync::Arc, time::Duration};
@@ -22,7 +22,9 @@ impl Chain {
         // The configuration may have changed since, for example by the removal of the lost cluster.
         let (members, scope) = (&logs.sync.members, Some(logs.sync.members.scope()));
         let was_in_sync = logs.id(active).and_then(|id| members.since(id, scope)).is_some();
-        (has_manifests || (self.wants_journal() && was_in_sync && scope != self.configured_scope()))
+        let had_journal =
+            self.configured_scope().is_none_or(|own| SyncScope::decode(members.scope(), own).has_journal);
+        (has_manifests || (self.wants_journal() && was_in_sync && had_journal))
             && !logs.is_on(active)
             && logs.moving.is_none_or(|moving| moving.kind() != Kind::Switch)
             && logs.copiers.unrecovered != Some(self.machine.since())

@@ -31,7 +31,7 @@ impl ChainLogs {
             let is_live = self.clusters().is_some_and(|clusters| clusters.is_live(*cluster));
             let has_all =
                 self.logs().of(topic).unwrap_or_default().iter().all(|log| match log.places(*cluster) {
-                    Some(places) => places.diverged.is_none(),
+                    Some(places) => places.diverged().is_none(),
                     None => is_live,
                 });
             has_all || !self.has_cluster(*cluster)

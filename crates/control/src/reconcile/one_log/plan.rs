@@ -107,7 +107,7 @@ impl Plan {
         // Only the cluster with its late records has such a topic.
         let is_late = |topic: &str| {
             let mut places = logs.logs().of(topic).unwrap_or_default().iter().flat_map(Log::all_places);
-            places.any(|places| places.diverged.is_some() && !before.is_live(places.cluster))
+            places.any(|places| places.diverged().is_some() && !before.is_live(places.cluster))
         };
         let exists = |topic: &str| exists(topic) || logs.is_migrated(topic) || is_late(topic);
         known.retain(exists);

@@ -127,7 +127,7 @@ fn has_late_records(chain: &ChainState, clusters: &[Arc<str>]) -> bool {
     let mut places =
         saved.logs.iter().flat_map(|(_, logs)| logs.iter()).flat_map(pointsman_core::log::Log::all_places);
     places.any(|of| {
-        of.diverged.is_some() && clusters.iter().any(|name| saved.ids.get(name) == Some(&of.cluster))
+        of.diverged().is_some() && clusters.iter().any(|name| saved.ids.get(name) == Some(&of.cluster))
     })
 }
 

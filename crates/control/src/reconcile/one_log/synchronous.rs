@@ -13,7 +13,7 @@ use crate::{
 use pointsman_core::{
     cluster::health::Standing,
     log::{
-        ClusterId, Rule,
+        ClusterId, Rule, SyncScope,
         standby::Flaw,
         synchronous::{Input, Synchronous, Transition},
     },
@@ -29,9 +29,10 @@ impl Chain {
         self.copy.synchronous_scope(&self.clusters).filter(|_| self.wants_copies())
     }
 
-    /// The same as it is stored. So no release without a journal relies on a standby that has records only there.
+    /// The same as it is stored.
     pub(in super::super) fn synchronous_scope(&self) -> Option<u32> {
-        self.configured_scope().map(|scope| if self.has_synchronous_journal() { !scope } else { scope })
+        let configured = self.configured_scope()?;
+        Some(SyncScope { configured, has_journal: self.has_synchronous_journal() }.encode())
     }
 
     pub(in super::super) fn wants_journal(&self) -> bool {
@@ -42,7 +43,7 @@ impl Chain {
     pub(in super::super) fn has_synchronous_journal(&self) -> bool {
         let both = self.one_log.as_ref().zip(self.configured_scope()).filter(|_| self.wants_journal());
         both.is_some_and(|(logs, scope)| match logs.sync.members.awaited().next() {
-            Some(_) => logs.sync.members.scope() != scope,
+            Some(_) => SyncScope::decode(logs.sync.members.scope(), scope).has_journal,
             None => !logs.sync.lacks_journal,
         })
     }

@@ -182,7 +182,7 @@ fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
 fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &Step) {
     let proved = match step {
         Step::Copy { rest, .. } => rest.first,
-        Step::Store { places: Some(places), .. } => places.diverged.unwrap_or(places.end(facts.target.end)),
+        Step::Store { places: Some(places), .. } => places.diverged().unwrap_or(places.end(facts.target.end)),
         _ => return,
     };
     if let Some((synchronous, marks)) = link.synchronous.as_ref().filter(|_| proved < before.mark) {

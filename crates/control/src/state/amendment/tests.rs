@@ -26,7 +26,7 @@ fn tables(versions: &[u8], partitions: i32) -> (Logs, LogOffsets) {
 
 fn state(id: &ChainId, [versions, expected]: [&[u8]; 2], partitions: i32) -> State {
     let ((logs, ends), name) = (tables(versions, partitions), format!("n{}", versions[1]));
-    let topics = from_value(json!({ "ids": { "0": { &name: "id" } }, "restarted": {} })).unwrap();
+    let topics = from_value(json!({ "ids": { "0": { &name: "0".repeat(32) } }, "restarted": {} })).unwrap();
     let chain = ChainState {
         one_log: (versions[2] > 0).then(|| Arc::new(SavedLogs { logs, topics, ..SavedLogs::default() })),
         switch_point: (versions[3] > 0).then(|| SwitchPoint { ends, ..SwitchPoint::default() }),

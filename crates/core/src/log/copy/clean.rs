@@ -11,7 +11,7 @@ use super::{
 };
 use crate::log::{
     Log,
-    switch::{ROOM, SCREENED},
+    switch::{GapMark, ROOM},
 };
 use bytes::Bytes;
 use pointsman_wire::record::Record;
@@ -39,7 +39,7 @@ impl Original {
             .iter()
             .filter(|span| span.cluster == open.cluster && span.end > span.real.max(offsets.start));
         let shown = Vec::from_iter(spans.clone().map(|span| span.real.max(offsets.start)..span.end));
-        let overdue = if open.first % ROOM == SCREENED { ROOM } else { 0 };
+        let overdue = if GapMark::Screened.is_before(open) { ROOM } else { 0 };
         shown.windows(2).all(|two| two[0].end <= two[1].start).then(|| Self {
             has_same_offsets: spans.clone().all(|span| span.first == span.real),
             copies_end: open.real.saturating_add(overdue).min(offsets.end),

@@ -67,7 +67,7 @@ impl Facts {
             true if self.left_ms.is_none() => self.give_up(Halt::Stranger),
             false if !is_related && !is_young => self.give_up(Halt::Unrelated),
             // These records were acknowledged.
-            _ => self.set_aside(&Places { is_void: false, ..places.clone() }, places.end(first), first),
+            _ => self.set_aside(&places.owed(), places.end(first), first),
         }))
     }
 
@@ -180,7 +180,7 @@ impl Comparison<'_> {
 
     /// The shift of the open place, if it has this offset and only the copier should have written there.
     fn shift_of_copies(&self, offset: i64) -> Option<i64> {
-        self.places.open().filter(|open| open.real <= offset && self.places.diverged.is_none())?;
+        self.places.open().filter(|open| open.real <= offset && self.places.diverged().is_none())?;
         self.places.shift()
     }
 

@@ -34,7 +34,7 @@ impl Facts {
         let [lacked, held] = [missing.clone(), missing.end..end]
             .map(|numbers| self.log.records(numbers, |cluster| self.start(cluster)));
         // No request tells the size of a log. A cluster that comes back with less than half has had a lower limit.
-        let is_too_small = places.diverged.is_some() && lacked > held;
+        let is_too_small = places.diverged().is_some() && lacked > held;
         let Some(timestamp) = self.newest(&missing)? else { return Ok(History::Whole) };
         let is_owed = |Policy { retention, .. }: Policy| {
             retention.keeps(timestamp, self.now_ms) && (!retention.is_size_limited || is_too_small)
@@ -46,7 +46,7 @@ impl Facts {
         }
         // A raised retention can make a whole segment count as missing. That must not cost a copy which protects its topic now.
         let is_worth = held
-            <= COPY_SHORT_HISTORY.max(lacked.saturating_mul(if places.diverged.is_some() { 4 } else { 1 }));
+            <= COPY_SHORT_HISTORY.max(lacked.saturating_mul(if places.diverged().is_some() { 4 } else { 1 }));
         Ok(if is_worth && self.policy()?.unapplied.is_none() {
             History::Lost
         } else {

@@ -45,7 +45,7 @@ impl Facts {
                 Ok(Step::Halt(Halt::DirectWriter))
             }
             None => {
-                let has_expired = !places.is_void && !places.within(due..kept).is_empty();
+                let has_expired = !places.is_void() && !places.within(due..kept).is_empty();
                 self.hide(places, from.min(end), has_expired.then_some(Cause::Undelivered))
             }
         }
@@ -63,7 +63,7 @@ impl Facts {
     /// The active cluster took over before it had delivered its own late records. In a table they lie behind the running readers.
     fn passed_over(&self, places: &Places, due: i64) -> Option<Span> {
         Some(self.rest(due)).filter(|passed| {
-            (self.is_table && !places.is_void && passed.cluster == self.active && passed.end != OPEN)
+            (self.is_table && !places.is_void() && passed.cluster == self.active && passed.end != OPEN)
                 && places.open().is_some_and(|open| passed.number(passed.end) < open.first)
                 && places.within(passed.first..passed.number(passed.end)).is_empty()
         })
@@ -80,7 +80,7 @@ impl Facts {
                 let kept = match self.is_spoilt(places, from)? || self.memory.delivered.matched_from.is_some()
                 {
                     true => Places::none(self.standby),
-                    false => Places { is_void: false, ..places.clone() },
+                    false => places.owed(),
                 };
                 return Ok(self.set_aside(&kept, from, place.real));
             }
@@ -92,7 +92,7 @@ impl Facts {
         let own = places.foreign_tail().filter(|(span, _)| span.first <= place.first);
         let of_void = || {
             let name = [i64::from(self.standby.0), from, places.offset(from)];
-            places.is_void.then(|| (from, crc32c(name.map(i64::to_be_bytes).as_flattened())))
+            places.is_void().then(|| (from, crc32c(name.map(i64::to_be_bytes).as_flattened())))
         };
         let tail =
             own.map(|(span, tag)| (span.first, tag)).or_else(of_void).map(|(first, tag)| ForeignTail {
@@ -101,7 +101,7 @@ impl Facts {
                 shared: from,
                 compared: self.memory.delivered.log_end.unwrap_or(from),
                 left_ms: self.left_ms.unwrap_or(i64::MIN),
-                discards: match (places.is_void, self.is_synchronous) {
+                discards: match (places.is_void(), self.is_synchronous) {
                     (true, _) => Discards::Everything,
                     (false, true) => Discards::Transactions,
                     (false, false) => Discards::Nothing,
@@ -117,7 +117,7 @@ impl Facts {
 
     /// Whether compaction may remove a value in favour of a hidden one.
     fn is_spoilt(&self, places: &Places, valid: i64) -> Asked<bool> {
-        let has_void_tail = places.is_void && places.end(self.target.end) > valid;
+        let has_void_tail = places.is_void() && places.end(self.target.end) > valid;
         Ok(self.memory.delivered.has_unmatched_keys
             || (has_void_tail && self.current_policy()?.tombstones.is_some()))
     }
@@ -134,7 +134,7 @@ impl Facts {
     fn hide(&self, places: &Places, valid: i64, cause: Option<Cause>) -> Asked<Step> {
         // It has been active with only the last spans of a scattered log.
         let lacks_spans = || places.spans().first().is_some_and(|span| span.first > self.rest(0).first);
-        if self.is_spoilt(places, valid)? || (!places.is_whole && (places.is_void || lacks_spans())) {
+        if self.is_spoilt(places, valid)? || (!places.is_whole && (places.is_void() || lacks_spans())) {
             return Ok(self.anew(cause));
         }
         // A table repeats the records that a hidden one could replace. Its history stays protected meanwhile.

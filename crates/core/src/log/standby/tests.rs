@@ -236,7 +236,7 @@ impl World {
     fn reachable(&self) -> BTreeSet<i64> {
         let places = self.log.places(STANDBY).unwrap();
         let all = [self.active.read(self.log.spans()), self.standby.read(places.spans())].concat();
-        all.into_iter().map(|(_, id)| id).filter(|id| !places.is_void || *id != UNCOPIED).collect()
+        all.into_iter().map(|(_, id)| id).filter(|id| !places.is_void() || *id != UNCOPIED).collect()
     }
 
     /// Returns whether the copy is complete.

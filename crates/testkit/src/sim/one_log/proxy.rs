@@ -6,7 +6,7 @@ use super::{
 };
 use pointsman_core::limits::TABLE_ROOM;
 use pointsman_core::log::{
-    ClusterId, Clusters, Entry, Generation, Log, Member, Passed, Position, Returned, Switch,
+    BrokerOffset, ClusterId, Clusters, Entry, Generation, Log, Member, Passed, Position, Returned, Switch,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -168,7 +168,7 @@ impl Proxy {
             // The old end of a topic that was made anew cannot be asked for any more.
             let kind = if kind == Kind::Planned && anew(from).is_some() { Kind::Failover } else { kind };
             let exact = kind == Kind::Planned && self.without != Without::Hold;
-            let end = if exact { end_of(from) } else { self.known[index(from)][partition] };
+            let end = BrokerOffset(if exact { end_of(from) } else { self.known[index(from)][partition] });
             let first = match (kind, self.without) {
                 (Kind::Planned, _) | (Kind::Failover, Without::Room) => log.behind(end),
                 (Kind::Doubt, rule) if rule != Without::Doubt => {
@@ -176,7 +176,8 @@ impl Proxy {
                 }
                 _ => log.with_room(end),
             };
-            let first = if keeps_places { first.max(log.behind(end) + TABLE_ROOM) } else { first };
+            let first =
+                if keeps_places { first.max(log.behind(end).saturating_add(TABLE_ROOM)) } else { first };
             let mut rest = Vec::new();
             for cluster in &up {
                 if !keeps_places && (passed.contains_key(cluster) || anew(*cluster).is_some()) {

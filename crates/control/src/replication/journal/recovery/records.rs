@@ -60,18 +60,19 @@ pub(super) async fn find(link: &Link, journal: &Journal) -> Result<(Rests, Vec<C
         else {
             continue;
         };
-        let first = places.end(offsets.end).min(places.diverged.unwrap_or(OPEN));
+        let first = places.end(offsets.end).min(places.diverged().unwrap_or(OPEN));
         // No answer has relied on a tail that the copy has not reached.
         if !matches!(places.stage(), Stage::Following | Stage::Void(_)) || !tail.numbers().contains(&first) {
             continue;
         }
         let cursor = Cursor { offset: offsets.end, run: None, shift: first - offsets.end };
-        let mut after = if places.shift() == Some(cursor.shift) {
+        let after = if places.shift() == Some(cursor.shift) {
             places.clone()
         } else {
             places.continued(first, first, &offsets)
         };
-        (after.diverged, after.is_void, tail.offsets.start) = (Some(first), true, first - tail.shift());
+        let after = after.with_void_tail(first);
+        tail.offsets.start = first - tail.shift();
         rests.insert(log.clone(), Rest { tail, cursor, packed: Vec::new() });
         changes.push(Change {
             log,
