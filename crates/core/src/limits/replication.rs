@@ -60,6 +60,8 @@ pub const SYNC_TIMEOUTS: std::ops::RangeInclusive<Duration> =
     Duration::from_millis(500)..=Duration::from_secs(20);
 /// How much longer an answer waits for the decision to go on without a standby, or for a failover. Then its client has to retry.
 pub const SYNC_DECISION: Duration = Duration::from_secs(10);
+/// An instance whose probes have not ended so long after a check has missed that cluster. By then the waiting clients retry anyway.
+pub const CHECK_WAIT: Duration = SYNC_DECISION;
 /// After this time a Fetch is answered with the records that are copied. Most consumers allow a broker as much.
 pub const SYNC_FETCH: Duration = Duration::from_millis(500);
 /// The same if it has only records of open transactions. Its other partitions wait meanwhile.

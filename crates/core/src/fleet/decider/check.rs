@@ -7,6 +7,7 @@ use super::Reach;
 use crate::{
     Now,
     fleet::report::{Contact, Finding},
+    limits::CHECK_WAIT,
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -16,6 +17,8 @@ pub struct Checker {
     cluster: Arc<str>,
     /// Whether the last probes have reached it; `None`: they have said nothing yet.
     reaches: Option<bool>,
+    /// No probe has ended within [`CHECK_WAIT`] of a question. That counts as a miss, so that no check stays open.
+    is_overdue: bool,
     /// The highest check that this instance knows. It never falls.
     asked: u64,
     /// When it learnt of that one.
@@ -32,7 +35,7 @@ impl Checker {
     /// Nothing is known of the cluster yet.
     pub fn new(cluster: Arc<str>) -> Self {
         let (reaches, asked, asked_at, answered, finding, open) = Default::default();
-        Self { cluster, reaches, asked, asked_at, answered, finding, open }
+        Self { cluster, reaches, is_overdue: false, asked, asked_at, answered, finding, open }
     }
 
     /// The number of the first check that begins after now.
@@ -81,6 +84,8 @@ impl Checker {
         let is_new = highest > self.asked;
         if is_new {
             (self.asked, self.asked_at) = (highest, now);
+        } else if self.answered < self.asked && now >= self.asked_at + CHECK_WAIT {
+            (self.answered, self.is_overdue) = (self.asked, true);
         }
         is_new
     }
@@ -95,7 +100,7 @@ impl Checker {
     pub fn note_probes(&mut self, reached_since: impl Fn(Now) -> Option<bool>) {
         self.reaches = reached_since(Now::ZERO).or(self.reaches);
         if reached_since(self.asked_at).is_some() {
-            self.answered = self.asked;
+            (self.answered, self.is_overdue) = (self.asked, false);
         }
     }
 
@@ -103,6 +108,7 @@ impl Checker {
     pub fn contact(&self, is_active: bool) -> Option<Contact> {
         let Self { asked, answered, .. } = *self;
         debug_assert!(answered <= asked && self.finding.check <= asked, "{self:?}");
-        Some(Contact { reaches: self.reaches?, is_active, asked, answered, finding: self.finding.clone() })
+        let reaches = self.reaches? && !self.is_overdue;
+        Some(Contact { reaches, is_active, asked, answered, finding: self.finding.clone() })
     }
 }

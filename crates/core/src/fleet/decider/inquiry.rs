@@ -27,7 +27,7 @@ pub struct Case<'a> {
 /// The outcome of an [`Inquiry`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Some instance has not answered yet. It does so within its probes' timeout, or leaves with its lease.
+    /// Some instance has not answered yet. It does so within [`CHECK_WAIT`](crate::limits::CHECK_WAIT), or leaves with its lease.
     Open,
     /// The standby stays in sync, because a failover is about to need it.
     ActiveIsLost,

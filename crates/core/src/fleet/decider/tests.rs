@@ -1,7 +1,7 @@
 //! Three instances and two clusters, in drawn orders of probes, reads and writes, for every way in which links can fail.
 
 use super::*;
-use crate::{Now, fleet::ChainReport, support::seeded::Seeded};
+use crate::{Now, fleet::ChainReport, limits::CHECK_WAIT, support::seeded::Seeded};
 use std::time::Duration;
 
 const INSTANCES: [&str; 3] = ["x", "y", "z"];
@@ -270,4 +270,20 @@ fn a_leader_whose_probes_alone_count_keeps_the_lead_without_the_active_cluster()
     });
 
     assert_eq!(found, [(true, false), (false, true)]);
+}
+
+#[test]
+fn an_instance_whose_probes_do_not_end_answers_that_it_misses_the_cluster() {
+    let (reports, mut checker) = (Reports::new(), Checker::new("active".into()));
+    let asked_at = Now::ZERO + Duration::from_secs(1);
+    let mut answer = |after: Duration, probed_at: Now| {
+        checker.lead(reach(&reports, Some(0)), 1, asked_at + after);
+        checker.note_probes(|since| (probed_at >= since).then_some(true));
+        checker.contact(true).map(|contact| (contact.answered, contact.reaches))
+    };
+
+    assert_eq!(answer(Duration::ZERO, Now::ZERO), Some((0, true)));
+    assert_eq!(answer(CHECK_WAIT / 2, Now::ZERO), Some((0, true)));
+    assert_eq!(answer(CHECK_WAIT, Now::ZERO), Some((1, false)));
+    assert_eq!(answer(2 * CHECK_WAIT, asked_at), Some((1, true)));
 }
