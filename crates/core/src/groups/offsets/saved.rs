@@ -45,6 +45,8 @@ impl SavedGroups {
 
 impl Groups {
     /// What is to be kept: groups with commits first, and those that were seen last, as far as there is room. Sessions are served in between.
+    ///
+    /// A tenth of the room is left to groups that have never committed, because they skip records without their beginnings.
     pub fn saved(&self) -> SavedGroups {
         let mut names: Vec<((bool, crate::Now), Box<str>)> = self
             .table()
@@ -56,11 +58,12 @@ impl Groups {
         let (mut saved, mut room) = (SavedGroups::default(), limits::SAVED_POSITIONS);
         for chunk in names.chunks(super::CHUNK) {
             let table = self.table();
-            for (_, name) in chunk {
+            for ((has_commits, _), name) in chunk {
                 let Some(group) = table.groups.peek(name) else { continue };
                 let needed = super::heap(name, group) / size_of::<Spot>();
-                if needed > room {
-                    return saved;
+                let reserved = if *has_commits { limits::SAVED_POSITIONS / 10 } else { 0 };
+                if needed + reserved > room {
+                    continue;
                 }
                 room -= needed;
                 let topics =
@@ -217,5 +220,16 @@ mod tests {
         let (_, restored) = through_text(&groups);
         assert_eq!(restored.place("young", "t", last, "b", 3), Place::Elsewhere);
         assert_eq!(restored.place("old", "t", last, "b", 3), Place::New);
+    }
+
+    #[test]
+    fn beginnings_are_kept_beside_too_many_commits() {
+        let (groups, a) = (Groups::default(), Arc::<str>::from("a"));
+        let last = i32::try_from(limits::SAVED_POSITIONS * 2 / 3).expect("small");
+        groups.saw("old", "t", last, &a, 1, 1);
+        groups.saw("young", "t", last, &a, 1, 1);
+        groups.table().keep_earliest(("new", "t", 0), "a", 5);
+
+        assert!(groups.saved().0.contains_key("new"));
     }
 }
