@@ -134,6 +134,9 @@ impl Session {
                     held.job = notes::of_produce(scan, &cx).map(Job::Note);
                     held.needs.retain(|_| held.job.is_none() || Rule::Flush.holds());
                 }
+                if !entry.is_unordered {
+                    held.epochs = held.needs.iter().map(|need| self.leader_epoch(&need.of.0)).collect();
+                }
             }
             ApiKey::FETCH if synchronous.has_journal() && Rule::Watermark.holds() => {
                 (held.needs, held.until) =

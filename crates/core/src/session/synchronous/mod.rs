@@ -81,6 +81,8 @@ struct Held {
     /// It is refused if a standby is required and none is in sync.
     needs_standby: bool,
     needs: Vec<Need>,
+    /// Only for idempotent batches: the leader epoch of each need. Under a later leader its number can be that of another record.
+    epochs: Vec<i32>,
     /// A Fetch has further records, which it does not wait for.
     has_unstable: bool,
     job: Option<Job>,
@@ -201,7 +203,7 @@ impl Session {
             Some(of) => of,
         };
         for marks in synchronous.awaited_marks() {
-            for need in &held.needs {
+            for (at, need) in held.needs.iter().enumerate() {
                 match &*need.of.0.0 {
                     topic if held.needs_standby && synchronous.refuses_topic(topic) => {
                         return Outcome::Failed;
@@ -213,7 +215,12 @@ impl Session {
                 if of.1 != need.of.1 && !need.of.1.is_nil() {
                     return Outcome::Failed;
                 }
-                marks.note_epoch(&of, self.leader_epoch(&of.0));
+                let epoch = self.leader_epoch(&of.0);
+                marks.note_epoch(&of, epoch);
+                if held.epochs.get(at).is_some_and(|written_in| (0..epoch).contains(written_in)) {
+                    // The producer resends the batch, and a leader that still has it recognises it.
+                    return Outcome::Failed;
+                }
                 if !marks.meets(&Need { of, ..*need }, waker) {
                     return Outcome::Waits;
                 }

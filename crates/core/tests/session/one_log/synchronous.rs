@@ -3,7 +3,7 @@
 use super::{ONE, PRIMARY, SPANS, after_switch, change};
 use crate::{
     bodies::{code, errors, good, produce},
-    harness::{Rig, Sent},
+    harness::{Rig, Sent, observation, topic},
 };
 use pointsman_core::{limits::LOOKUP_WAIT, log::synchronous::Synchronous, observe::metrics::CloseReason};
 use pointsman_wire::value::{Struct, encode_response};
@@ -21,10 +21,14 @@ pub(crate) fn protect(rig: &mut Rig) {
 
 /// A Produce in flight, and the broker's acknowledgement.
 fn produced(version: i16) -> (Rig, Sent, Struct) {
+    produced_by(None, version)
+}
+
+fn produced_by(producer: Option<(i64, i16, i32)>, version: i16) -> (Rig, Sent, Struct) {
     let mut rig = after_switch(SPANS);
     change(&mut rig, |one_log| one_log.logs = Default::default());
     protect(&mut rig);
-    let mut request = produce(ONE, -1, None);
+    let mut request = produce(ONE, -1, producer);
     for topic in request.structs_mut("TopicData").filter(|_| version >= 13) {
         topic.remove("Name");
         topic.set("TopicId", *rig.virtual_id("orders").as_bytes());
@@ -78,4 +82,23 @@ fn a_mark_from_before_an_election_counts_only_after_a_check() {
     marks.note_check(&partition, 5);
     rig.tick();
     assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, 0)]);
+}
+
+#[test]
+fn an_acknowledgement_that_waits_over_an_election_becomes_an_error() {
+    let (mut rig, sent, answer) = produced_by(Some((7, 0, 30)), 9);
+    let synchronous =
+        rig.one_log.as_ref().and_then(|one_log| one_log.synchronous.clone()).expect("it is protected");
+    let (marks, partition) =
+        (&synchronous.marks[&PRIMARY], (("orders".into(), 0), uuid::Uuid::from_u128(0xb1)));
+    rig.answer(&sent, &answer);
+    assert_eq!(rig.raw_replies().len(), 0);
+
+    let elected = observation("secondary", vec![topic("orders", 0xb1, &[1, 1, 2], 6)]);
+    rig.secondary.topology.merge(&elected, rig.now);
+    marks.note_check(&partition, 6);
+    marks.set(&partition, 1_000_000, true);
+    rig.tick();
+
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, NOT_ENOUGH_REPLICAS_AFTER_APPEND)]);
 }
