@@ -126,6 +126,23 @@ fn one_outlasts_three_clusters_and_holds_back_no_rejoin() {
 }
 
 #[test]
+fn data_that_are_deleted_from_the_journal_are_written_again() {
+    let world = world();
+    let mut producer = world.open_transaction(1);
+    world.until_protected(true);
+    let data = || world.clusters[SECONDARY].offsets(JOURNAL, 1).expect("a journal");
+    until_eq(|| data().is_empty(), &false);
+
+    world.direct[SECONDARY].delete_before((JOURNAL, 1), data().end);
+
+    world.until_logged("the standby is no longer in sync: the journal");
+    world.until_protected(true);
+    world.fail_over();
+    producer.commit(&world.client);
+    until_eq(|| world.client.numbered(ORDERS), &"0:a 1:open 2:b".to_owned());
+}
+
+#[test]
 fn a_commit_whose_answer_was_lost_succeeds_once() {
     for version in [1, 2] {
         let mut world = world();

@@ -169,7 +169,7 @@ impl Partition {
         }
     }
 
-    async fn offset(&mut self, time: i64) -> Result<i64, Fault> {
+    pub(super) async fn offset(&mut self, time: i64) -> Result<i64, Fault> {
         let logs = [self.log.clone()];
         let (node, side, mut admin) = self.connect().await?;
         let offset =

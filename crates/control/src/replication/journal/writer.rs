@@ -9,7 +9,7 @@ use super::{
     topic::{CHECKPOINT_EVERY, DATA, INDEX, Partition},
 };
 use crate::{
-    kafka::{Brokers, CallError},
+    kafka::{Brokers, CallError, admin::offsets::START},
     replication::link::{Fault, Link},
 };
 use pointsman_core::{
@@ -31,6 +31,8 @@ use tokio::time::{sleep, timeout};
 
 /// Time between two trims.
 const TRIM_EVERY: Duration = Duration::from_secs(1);
+/// Time between two checks that the standby still has the data.
+const CHECK_EVERY: Duration = Duration::from_secs(3);
 /// Every instance reads the index, so a seal encloses no more than this.
 const ENCLOSED_BYTES: usize = 8 << 10;
 /// The shortest round of an asynchronous journal.
@@ -68,6 +70,8 @@ struct Writer {
     unread: BTreeMap<TopicPartition, Now>,
     /// The offset of the record that its last seal encloses.
     enclosed_at: Option<i64>,
+    /// When the start of the data is checked next.
+    data_due: Now,
 }
 
 pub(super) async fn run(link: &Arc<Link>) -> Result<(), Fault> {
@@ -87,6 +91,7 @@ impl Writer {
             rejoining: BTreeMap::new(),
             unread: BTreeMap::new(),
             enclosed_at: None,
+            data_due: link.now() + CHECK_EVERY,
             source: Source::new(&link),
             coordinators: Brokers::new(&link.source),
             index: Partition::new(&link, INDEX),
@@ -114,7 +119,13 @@ impl Writer {
             draft.settle(i64::MAX);
             self.seal(draft, false).await?;
         }
-        while may_write(&link) && std::mem::replace(&mut was_awaited, link.is_awaited()) <= was_awaited {
+        while may_write(&link) {
+            let is_awaited = link.is_awaited();
+            let has_left = was_awaited && !is_awaited;
+            if has_left {
+                break;
+            }
+            was_awaited = is_awaited;
             if link.has_manifests {
                 tokio::join!(Box::pin(self.round_by_manifests()), sleep(LINGER)).0?;
             } else {
@@ -129,6 +140,7 @@ impl Writer {
             link.journal.fault.send_replace(None);
             self.source.watch(link.journal.read(|journal| ends(&journal.tails).collect()));
             self.write_checkpoint().await?;
+            self.check_data().await?;
             let _ = timeout(IDLE, link.journal.due.notified()).await;
         }
         Ok(())
@@ -154,6 +166,22 @@ impl Writer {
             _ => return Ok(()),
         };
         Err(Fault::Lasting(why))
+    }
+
+    /// Somebody else can delete the data, and only a failover would read them.
+    async fn check_data(&mut self) -> Result<(), Fault> {
+        let first =
+            |journal: &Journal| journal.data.iter().find(|range| !range.is_empty()).map(|range| range.start);
+        if self.link.now() < self.data_due || self.link.journal.read(first).is_none() {
+            return Ok(());
+        }
+        self.data_due = self.link.now() + CHECK_EVERY;
+        // The writer deletes data only after the seal that drops them. So in this order that never looks like a loss.
+        let Ok(start) = self.data.offset(START).await else { return Ok(()) };
+        if self.link.journal.read(first).is_some_and(|first| first < start) {
+            return Err(Fault::Lasting("its records were deleted on the standby".into()));
+        }
+        Ok(())
     }
 
     /// No answer waits for a copy that the standby refuses, but a failover would.
