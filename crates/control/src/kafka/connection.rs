@@ -103,8 +103,13 @@ impl Connection {
     /// If a request is in flight, the close resets the connection. The kernel would otherwise go on sending it for minutes.
     pub(crate) fn abandon(&self) {
         if self.in_flight > 0 {
-            let _ = self.stream.socket().set_zero_linger();
+            self.reset_at_close();
         }
+    }
+
+    /// Makes every close a reset, also that of a killed process.
+    pub(crate) fn reset_at_close(&self) {
+        let _ = self.stream.socket().set_zero_linger();
     }
 
     /// Waits until the broker closes the connection.

@@ -1,7 +1,7 @@
 //! The handle of the task that polls a cluster's end offsets (`watch/offsets.rs`).
 
-use pointsman_core::{Now, cluster::LogOffsets};
-use std::{collections::BTreeSet, sync::Arc};
+use pointsman_core::{Now, cluster::LogOffsets, limits::ENDS_WAIT};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Requests additional polls.
@@ -29,6 +29,9 @@ pub(crate) enum Wanted {
 }
 
 impl Asker {
+    /// How long a switch waits for ends. The poller gives a silent broker [`ENDS_WAIT`], and only then has the answers of the others.
+    pub(crate) const PATIENCE: Duration = ENDS_WAIT.saturating_mul(2);
+
     /// `wanted` and `done` count the polls that were requested and completed.
     pub(crate) fn new(
         wanted: watch::Sender<u64>,

@@ -94,7 +94,7 @@ impl Brokers {
     }
 
     /// Gives `call` the connection to a broker, under one deadline with its login; `None`: that has passed. After a failure the
-    /// connection is closed without a reset, so a request may still arrive.
+    /// connection is reset, so that the kernel sends no request later.
     pub(crate) async fn exchange<T, F: Future<Output = Result<(T, Connection), CallError>>>(
         &mut self,
         node: i32,
@@ -103,6 +103,7 @@ impl Brokers {
         let exchange = Box::pin(async {
             let (address, kept) = (self.side.address(node)?, self.connections.remove(&node));
             let connection = Connection::reopen(kept, &self.side.dialer, &address, COPY_REQUEST).await?;
+            connection.reset_at_close();
             let (answer, connection) = call(connection).await?;
             self.connections.insert(node, connection);
             Ok(answer)

@@ -121,6 +121,24 @@ impl Coordinators {
             .collect()
     }
 
+    /// Connects to the coordinators of these groups, so that a [call](Self::call) only has to write. Returns those for which that succeeds.
+    pub(crate) async fn connect(&mut self, mut groups: ByGroup<Commits>) -> Result<ByGroup<Commits>, Fault> {
+        self.find(groups.keys().cloned().collect()).await?;
+        let mut nodes = BTreeMap::new();
+        nodes.extend(groups.keys().filter_map(|group| Some((self.node(group)?, ()))));
+        let mut logins = self.pipelined.fan_out(nodes, |mut brokers, node, ()| async move {
+            let failed = brokers.connection(node).await.is_err().then_some(node);
+            (brokers, failed)
+        });
+        while let Some(ended) = logins.next().await {
+            if let Ok(Some(failed)) = ended {
+                self.nodes.retain(|_, node| *node != failed);
+            }
+        }
+        groups.retain(|group, _| self.nodes.contains_key(group));
+        Ok(groups)
+    }
+
     pub(crate) async fn call(
         &mut self,
         call: Call,

@@ -17,6 +17,7 @@ mod side;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use asker::Asker;
 pub(crate) use brokers::{ACKS_MS, Brokers};
 pub(crate) use coordinators::{ByGroup, Call, Coordinators, PIPELINED};
 pub(crate) use fault::Fault;

@@ -2,7 +2,7 @@
 
 use super::{super::cluster::ClusterMonitor, ChainLogs};
 use crate::{
-    kafka::Side,
+    kafka::{Asker, Side},
     replication::{Change, CopiedEnds, Copier, Cut, Hold, LedgerChange, Recovery, Replayed, View},
 };
 use pointsman_core::{
@@ -147,7 +147,7 @@ impl Copiers {
                 (Some(closed), _) => closed.await,
                 // With polled ends, the copies of the last second would count as new records.
                 (None, Some(standby)) => {
-                    let known = timeout(ENDS_WAIT, standby.asker.present_ends()).await.unwrap_or_default();
+                    let known = timeout(Asker::PATIENCE, standby.asker.present_ends()).await.unwrap_or_default();
                     CopiedEnds { known, settled: None }
                 }
                 (None, None) => CopiedEnds::default(),

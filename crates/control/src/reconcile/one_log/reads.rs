@@ -4,14 +4,13 @@
 
 use super::super::{chain_logs::ChainLogs, context::Context};
 use crate::{
-    kafka::Side,
+    kafka::{Asker, Side},
     replication::{CopiedEnds, restore_append_time},
     tasks::Boxed,
 };
 use pointsman_core::{
     cluster::{Cluster, LogEndOffsets, LogOffsets},
     failover::moves::Move,
-    limits::ENDS_WAIT,
     log::{
         ClusterId, Topics,
         switchover::{Ends, FormerEnds, Readings, Situation},
@@ -20,8 +19,7 @@ use pointsman_core::{
 use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
-/// A poller may have to end another poll first.
-const LIMIT: Duration = ENDS_WAIT.saturating_mul(2);
+const LIMIT: Duration = Asker::PATIENCE;
 
 /// The requests of one switch.
 pub(super) struct Reads {

@@ -51,6 +51,8 @@ pub(super) async fn write_each(
 ) -> Vec<Arc<str>> {
     let mut taken = Vec::new();
     for round in rounds(commits, |group| coordinators.node(group)) {
+        // A login can take longer than the permit lasts.
+        let Ok(round) = coordinators.connect(round).await else { break };
         let _writing = link.begin_write().await;
         let Ok(answers) = coordinators.call(Call::Write, round).await else { break };
         taken.extend(answers.into_iter().filter_map(|(group, answer)| answer.is_ok().then_some(group)));
