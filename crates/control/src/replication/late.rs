@@ -132,6 +132,15 @@ impl Deliverer {
                 return Err(self.link.target.transient("a transaction is still open"));
             }
         }
+        if records.needs_look_ahead() {
+            let holder =
+                if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
+            let scan = holder.scan(log, place.offset(records.end())..place.end, false, |batch| {
+                records.look_ahead(batch);
+                Ok(())
+            });
+            scan.await?;
+        }
         let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
         let Range { start, end } = self.link.source.part(offsets.map(Ok))?;
         let (spans, active) = (self.link.log(log), self.link.source.id);

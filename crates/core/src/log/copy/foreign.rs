@@ -104,6 +104,12 @@ impl ForeignRecords {
         note.may_be_void && !self.direct.contains(&note.producer)
     }
 
+    /// See [`Note::is_old`].
+    fn is_old(&self, batch: &FetchedBatch<'_>) -> bool {
+        let skew = if batch.header.is_transactional() { SKEW_MS } else { 0 };
+        Run::of(&batch.header).is_some() || batch.timestamp() < self.tail.left_ms.saturating_add(skew)
+    }
+
     /// The records that the log lacks.
     fn lacking(&self) -> impl Iterator<Item = (&Late, &Note)> {
         let all = self.read.records.iter().zip(&self.notes);
@@ -155,20 +161,17 @@ impl Owed for ForeignRecords {
     }
 
     fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
-        let (header, ForeignTail { left_ms, discards, .. }) = (&batch.header, self.tail);
+        let (header, discards) = (&batch.header, self.tail.discards);
         let meant = Run::of(header).map(|(_, meant)| meant);
         let is_worthless =
             meant.is_some_and(|meant| meant != header.base_offset || discards == Discards::Everything);
         self.read.add(&FetchedBatch { is_committed: batch.is_committed && !is_worthless, ..*batch })?;
-        let skew = if header.is_transactional() { SKEW_MS } else { 0 };
-        let is_old = meant.is_some() || batch.timestamp() < left_ms.saturating_add(skew);
+        let is_old = self.is_old(batch);
         let is_discarded = discards == Discards::Everything
             || (discards == Discards::Transactions && header.is_transactional());
         // A delivery to that cluster has not waited for its copy.
         let may_be_void = is_old && is_discarded && !Run::is_of_copier(header.producer_id);
-        if !is_old && header.producer_id >= 0 && !header.is_control() {
-            self.direct.insert(header.producer_id);
-        }
+        self.look_ahead(batch);
         for (at, late) in self.read.records.iter().enumerate().skip(self.notes.len()) {
             self.notes.push(Note { producer: header.producer_id, is_old, may_be_void, is_covered: false });
             self.unseen.entry((late.timestamp, crc32c(&late.content))).or_default().push_back(at);
@@ -180,6 +183,17 @@ impl Owed for ForeignRecords {
             }
         }
         Ok(())
+    }
+
+    fn needs_look_ahead(&self) -> bool {
+        self.notes.iter().any(|note| note.producer >= 0 && self.is_void(note))
+    }
+
+    fn look_ahead(&mut self, batch: &FetchedBatch<'_>) {
+        let header = &batch.header;
+        if !self.is_old(batch) && header.producer_id >= 0 && !header.is_control() {
+            self.direct.insert(header.producer_id);
+        }
     }
 
     /// A batch that the network has delayed was resent right after the switch.

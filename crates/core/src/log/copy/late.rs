@@ -71,6 +71,14 @@ pub trait Owed: Send + Sync {
     /// The records with these keys are no longer due.
     fn drop_keys(&mut self, _: &DeletedKeys) {}
 
+    /// Whether a batch behind [`end`](Self::end) can show that records are due which would otherwise be discarded.
+    fn needs_look_ahead(&self) -> bool {
+        false
+    }
+
+    /// Takes such a batch.
+    fn look_ahead(&mut self, _: &FetchedBatch<'_>) {}
+
     /// Who has written them.
     fn writer(&self) -> Writer {
         Writer::Unknown
