@@ -25,8 +25,6 @@ pub(crate) enum Met {
 
 /// When a fault is fixed, delete its row and each call of [`avoids`] with its name. Its case then has to pass.
 pub(crate) const ALL: &[Known] = &[
-    known("site-of-the-active-cluster-is-deaf", 0..4, Kind::Duplicate),
-    known("client-write-arrives-after-a-switch", 1..8, Kind::Duplicate),
     known("unanswered-write-and-a-fast-clock", 0..4, Kind::Duplicate),
     known("clients-reach-only-a-cut-off-instance", 0..2, Kind::Unserved),
     known("crash-right-after-a-switch", 1..12, Kind::Dead),

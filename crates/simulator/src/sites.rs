@@ -130,12 +130,9 @@ fn known_faults(setup: &Setup, scene: &Scene) -> Vec<&'static str> {
             members.iter().any(is_reached) && !copiers.iter().copied().any(is_reached)
         };
         let is_stranded = !copiers.is_empty() && Site::ALL.into_iter().any(misses_copiers);
-        let fails_over = links.majority(Site::A).is_empty();
-        let met = [
-            (fails_over && members.len() < Site::ALL.len(), "site-of-the-active-cluster-is-deaf"),
-            (setup.synchronous.is_some() && is_stranded, "clients-reach-only-a-cut-off-instance"),
-        ];
-        cases.extend(met.into_iter().filter(|(is_met, _)| *is_met).map(|(_, case)| case));
+        if setup.synchronous.is_some() && is_stranded {
+            cases.push("clients-reach-only-a-cut-off-instance");
+        }
     }
     cases
 }

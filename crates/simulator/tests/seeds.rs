@@ -60,7 +60,7 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
 }
 
 /// The cases of cuts between sites, each with its seed.
-const CUTS: [(&str, u64); 9] = [
+const CUTS: [(&str, u64); 11] = [
     ("two-instances-lose-the-active-cluster", 0),
     ("refuse-waits-for-a-transaction", 0),
     ("one-instance-loses-the-standby", 0),
@@ -70,6 +70,8 @@ const CUTS: [(&str, u64); 9] = [
     ("abandoned-write-after-a-failback", 0),
     ("peers-are-cut-after-a-failover", 0),
     ("leader-loses-a-synchronous-standby", 0),
+    ("site-of-the-active-cluster-is-deaf", 0),
+    ("client-write-arrives-after-a-switch", 1),
 ];
 
 #[test]

@@ -89,11 +89,26 @@ pub(crate) async fn produce(
     leader: &mut Connection,
     windows: Vec<Window>,
 ) -> Result<Vec<Written>, CallError> {
+    produce_with(leader, windows, None).await.map(|(written, _)| written)
+}
+
+/// The same with a further batch in the first request, so that the network delivers no window without it. Also returns whether that is written.
+pub(super) async fn produce_with(
+    leader: &mut Connection,
+    windows: Vec<Window>,
+    further: Option<(TopicPartition, Bytes)>,
+) -> Result<(Vec<Written>, bool), CallError> {
     let requests = requests(windows);
     let entry = |batch: &Addressed| (batch.log.clone(), batch.bytes.clone());
-    let entries: Vec<Vec<_>> = requests.iter().map(|batches| batches.iter().map(entry).collect()).collect();
+    let mut entries: Vec<Vec<_>> =
+        requests.iter().map(|batches| batches.iter().map(entry).collect()).collect();
+    if let Some(first) = entries.first_mut() {
+        first.extend(further.clone());
+    }
     let responses = leader.produce_all(&entries, ACKS_MS).await?;
-    Ok(with_answers(requests, responses))
+    let answer = |log: &TopicPartition| responses.first()?.get(log);
+    let is_written = further.is_none_or(|(log, _)| matches!(answer(&log), Some(Ok(_))));
+    Ok((with_answers(requests, responses), is_written))
 }
 
 /// Whether the broker refuses to continue the run of a batch.

@@ -6,6 +6,7 @@ use super::{
     driver::{self, Addressed, Unpacked, Written},
     journal::gate,
     link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, Side, free_later},
+    origins,
 };
 use crate::kafka::{Brokers, CallError};
 use pointsman_core::{
@@ -13,7 +14,7 @@ use pointsman_core::{
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
     log::{
         self, OPEN, Places, Rule, Span,
-        copy::{Cursor, Fetched, Packed, Packing},
+        copy::{Cursor, Fetched, Origins, Packed, Packing},
         standby::Policy,
     },
     support::error::UNKNOWN_PRODUCER_ID,
@@ -122,6 +123,7 @@ struct Lane {
     kind: Kind,
     source: Brokers,
     target: Brokers,
+    origins: origins::Writer,
     partitions: BTreeMap<TopicPartition, Copying>,
     /// Its last Fetch has returned half of its share or more, so records may be waiting.
     is_behind: bool,
@@ -164,6 +166,7 @@ impl Lanes {
             kind,
             source: Brokers::new(holder),
             target: Brokers::new(&link.target),
+            origins: origins::Writer::default(),
             partitions: BTreeMap::new(),
             is_behind: false,
             idle: BTreeMap::new(),
@@ -230,12 +233,14 @@ impl Lane {
             self.link.pace(bytes / usize::try_from(shares).unwrap_or(1)).await;
             self.check();
         }
-        self.note_batches(&fetched)?;
+        let origins = self.note_batches(&fetched)?;
         let behind = fetched.iter().filter(|(_, of)| of.records.len() >= BACKLOG);
         let behind = Vec::from_iter(behind.map(|(log, _)| log.clone()));
         let mut waiting = self.pack(fetched).await?;
+        let mut origins =
+            self.origins.route(&self.link, (&mut self.target, Some(self.nodes[1])), origins).await;
         while waiting.values().any(|of| !of.batches.is_empty()) {
-            self.write(&mut waiting).await?;
+            self.write(&mut waiting, origins.take()).await?;
             waiting.retain(|log, _| self.partitions.contains_key(log));
         }
         for (log, Packed { jump, .. }) in waiting {
@@ -310,13 +315,18 @@ impl Lane {
     }
 
     /// Their producers may resend them after a failover.
-    fn note_batches(&self, fetched: &[(TopicPartition, Fetched)]) -> Result<(), Fault> {
-        let is_noted = fetched.iter().all(|(log, fetched)| {
-            self.partitions.get(log).is_none_or(|copying| {
-                copying.rest.end != OPEN || self.link.note_copied(log, &copying.rest, fetched)
-            })
-        });
-        if is_noted { Ok(()) } else { Err(Fault::Transient("a switch is in progress".into())) }
+    fn note_batches(&self, fetched: &[(TopicPartition, Fetched)]) -> Result<Origins, Fault> {
+        let mut origins = Origins::new(self.link.term());
+        for (log, fetched) in fetched {
+            let Some(copying) = self.partitions.get(log).filter(|copying| copying.rest.end == OPEN) else {
+                continue;
+            };
+            if !self.link.note_copied(log, &copying.rest, fetched) {
+                return Err(Fault::Transient("a switch is in progress".into()));
+            }
+            origins.add(log, &copying.rest, fetched);
+        }
+        Ok(origins)
     }
 
     /// Returns the partitions with records.
@@ -484,7 +494,11 @@ impl Lane {
     }
 
     /// Writes the next batches of each partition, as many as can be in flight.
-    async fn write(&mut self, waiting: &mut BTreeMap<TopicPartition, Packed>) -> Result<(), Fault> {
+    async fn write(
+        &mut self,
+        waiting: &mut BTreeMap<TopicPartition, Packed>,
+        origins: Option<origins::Record>,
+    ) -> Result<(), Fault> {
         let mut windows = Vec::new();
         for (log, Packed { batches, .. }) in waiting {
             let window = driver::window(log, self.partitions[log].cursor, batches);
@@ -495,7 +509,10 @@ impl Lane {
         }
         let (side, connection) = self.target.connection(self.nodes[1]).await?;
         let _writing = self.link.begin_write().await;
-        let all = side.ask(driver::produce(connection, windows)).await?;
+        let (all, has_origins) = side.ask(driver::produce_with(connection, windows, origins)).await?;
+        if !has_origins {
+            origins::note_failure(&self.link);
+        }
         for written in all {
             let Addressed { log, bytes, after, .. } = &written.batch;
             match &written.answer {

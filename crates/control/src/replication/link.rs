@@ -66,6 +66,8 @@ pub(crate) struct Around {
     pub(crate) facts: Option<Arc<Journal>>,
     /// Where a standby has its journal of transactions.
     pub(crate) journal_topic: Arc<str>,
+    /// And where it has the origins of its batches.
+    pub(crate) origins_topic: Arc<str>,
     pub(crate) transactional: Arc<TransactionalTopics>,
     pub(crate) recent: Arc<pointsman_core::log::synchronous::RecentBatches>,
     /// Those of the present term.
@@ -176,6 +178,8 @@ pub(super) struct Link {
     pub(super) verdict_due: Notify,
     /// Wakes the search for cut logs.
     pub(super) cuts_due: Notify,
+    /// Wakes the creation of the topic for origins.
+    pub(super) origins_due: Notify,
     /// Wakes the copy of commits.
     pub(super) commits_due: Notify,
     /// When the last round began that has left no group behind; `None`: not all have had a turn since the standby's return.
@@ -210,6 +214,7 @@ impl Link {
             audits: Notify::new(),
             verdict_due: Notify::new(),
             cuts_due: Notify::new(),
+            origins_due: Notify::new(),
             policies: Mutex::default(),
             restart_at: OnceLock::new(),
             source,
@@ -244,6 +249,11 @@ impl Link {
         self.synchronous.as_ref().is_some_and(|(of, _)| of.has_in_scope(topic))
     }
 
+    /// The term in which it copies.
+    pub(super) fn term(&self) -> u32 {
+        self.around.producers.as_ref().map_or(0, |producers| producers.term)
+    }
+
     /// Notes batches whose producers may resend them after a failover. Returns whether they may be copied.
     pub(super) fn note_copied(
         &self,
@@ -251,8 +261,7 @@ impl Link {
         span: &Span,
         fetched: &log::copy::Fetched,
     ) -> bool {
-        let term = self.around.producers.as_ref().map_or(0, |producers| producers.term);
-        self.around.recent.note((term, log), span, fetched, self.now())
+        self.around.recent.note((self.term(), log), span, fetched, self.now())
     }
 
     /// `copy.synchronous.timeout`.

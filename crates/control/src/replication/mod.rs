@@ -5,6 +5,7 @@
 //! | `survey.rs` | runs the state machine of each partition, and carries out its steps. `topics.rs` prepares its topic |
 //! | `lane.rs` | copies partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `driver.rs` | packs and writes batches, for lanes and for `migrate --copy` |
+//! | `origins.rs` | tells the standby who has written the batches, so that every instance recognises resent ones |
 //! | `late.rs` | delivers the records that only the standby has |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `replay.rs` | takes open transactions along at a planned switch |
@@ -43,6 +44,7 @@ mod link;
 mod listing;
 mod markers;
 mod offsets;
+pub(crate) mod origins;
 mod partition;
 mod refusals;
 mod replay;
@@ -64,7 +66,10 @@ pub(crate) use link::{
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 
-use crate::{clock::Clock, kafka::Side};
+use crate::{
+    clock::Clock,
+    kafka::{Asker, Side},
+};
 use link::Link;
 use pointsman_core::{
     TopicPartition,
@@ -98,6 +103,7 @@ impl Copier {
         let tasks = &link.around.tasks;
         tasks.spawn(survey::run(link.clone(), lane::Lanes::default()));
         tasks.spawn(late::run(link.clone()));
+        tasks.spawn(origins::create_on_demand(link.clone()));
         tasks.spawn(commits::run(link.clone()));
         tasks.spawn(cuts::run(link.clone()));
         tasks.spawn(coordinators::run(link.clone()));
@@ -266,7 +272,7 @@ impl Copier {
             let awaited = link.view().synchronous.clone().filter(|_| link.is_awaited());
             let patience = awaited.map(|of| of.copy.synchronous.timeout.max(ENDS_WAIT));
             let is_answered = self.await_writes(patience.unwrap_or(ENDS_WAIT)).await;
-            let mut ends = timeout(ENDS_WAIT, ends::read(link, elsewhere)).await.unwrap_or_default();
+            let mut ends = timeout(Asker::PATIENCE, ends::read(link, elsewhere)).await.unwrap_or_default();
             if let Some(patience) = patience {
                 let _ = timeout(patience, synchronous::complete_ends(link, &mut ends)).await;
             }

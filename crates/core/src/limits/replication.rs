@@ -70,6 +70,14 @@ pub const SYNC_UNSTABLE_FETCH: Duration = Duration::from_millis(100);
 pub const SYNC_PRODUCERS: usize = 50_000;
 /// Those that an instance passes to the others at a failover: 8 writes to etcd.
 pub const SYNC_SHARED_PRODUCERS: usize = 2_000;
+/// The largest record of [origins](crate::log::copy::Origins): 20,000 batches, and half of Kafka's default `max.message.bytes`.
+pub const ORIGINS_RECORD: usize = 512 << 10;
+/// After a switch an instance reads about so many of their newest bytes from each broker: up to 40,000 batches.
+pub const ORIGINS_READ: usize = 1 << 20;
+/// How long resent batches wait for that. Afterwards they can be written twice.
+pub const ORIGINS_WAIT: Duration = Duration::from_secs(2);
+/// How often they look whether it has ended. It takes a connection and a few requests.
+pub const ORIGINS_POLL: Duration = Duration::from_millis(5);
 /// Time between two replays of a Produce without idempotence, as the back-off of most clients.
 pub const SYNC_REPLAY: Duration = Duration::from_millis(100);
 /// Different hashes of topics with transactions. All of them take 4 KB in the report of an instance.

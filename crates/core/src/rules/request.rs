@@ -200,6 +200,8 @@ pub struct Scan {
     pub(crate) client_id: Option<Box<str>>,
     /// Whether traffic was governed when the request came. Only then does the translation fill `produced`.
     pub(crate) is_governed: bool,
+    /// Whether a Produce may have resent batches that cannot be recognised yet.
+    pub(crate) awaits_origins: bool,
     /// The records of the partitions of a Produce, up to the last one that has any.
     pub(crate) produced: Vec<Produced>,
     /// Where `Acks` stands in a Produce that was read whole, in bytes before its end.

@@ -4,6 +4,7 @@
 
 mod acknowledgements;
 mod created_again;
+mod origins;
 mod outage;
 pub(crate) mod synchronous;
 

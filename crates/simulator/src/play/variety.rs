@@ -27,7 +27,7 @@ impl Play {
         if has_strays && known::avoids("stray-write-and-a-slow-clock") {
             self.stage.setup.variety.clocks = Clocks::default();
         }
-        self.avoid_faults_of_cuts(steps);
+        self.avoid_faults_of_cuts();
         let may_return = steps.iter().filter(|step| matches!(step.event, Event::Outgrow { .. })).count() > 1;
         if may_return && known::avoids("switch-points-fail-over-and-back") {
             // An idle partition cannot outgrow its log on the former cluster.
@@ -130,15 +130,12 @@ impl Play {
         setup.is_replicated && !is_clean && self.may_fail_over(event)
     }
 
-    fn avoid_faults_of_cuts(&mut self, steps: &[Step]) {
+    fn avoid_faults_of_cuts(&mut self) {
         let setup = &mut self.stage.setup;
-        let Some(sites) = &mut setup.sites else { return };
-        if steps.iter().any(|step| cuts(step.event, |node| matches!(node, Node::Clients(_))))
-            && known::avoids("client-write-arrives-after-a-switch")
+        if setup.sites.is_some()
+            && setup.refuses_without_standby
+            && known::avoids("unanswered-write-and-a-fast-clock")
         {
-            sites.lingering = Duration::ZERO;
-        }
-        if setup.refuses_without_standby && known::avoids("unanswered-write-and-a-fast-clock") {
             setup.variety.clocks = Clocks::default();
             setup.variety.skews_ms = setup.variety.skews_ms.map(|skew| skew.min(0));
         }

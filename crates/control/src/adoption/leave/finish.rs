@@ -16,7 +16,7 @@ use std::{sync::Arc, time::Duration};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// What follows the name of a chain's topic in those of its others.
-const SUFFIXES: [&str; 5] = ["", "-instances", "-journal", "-migrations", "-switches"];
+const SUFFIXES: [&str; 6] = ["", "-instances", "-journal", "-migrations", "-origins", "-switches"];
 
 /// What Pointsman has left on one cluster.
 pub struct Remains {

@@ -10,13 +10,14 @@ use super::super::{
 use crate::{
     clock::Clock,
     kafka::Side,
-    replication::{Around, Copier, Request, Share, View},
+    replication::{Around, Copier, Request, Share, View, origins},
 };
 use pointsman_core::{
     Now,
     cluster::{health::Standing, topology::is_cluster_local},
     config::{ClusterAccess, Replication},
     fleet::{InUse, Permission, Report},
+    limits::ORIGINS_WAIT,
     log::{ClusterId, Logs, Rule},
 };
 use std::{collections::BTreeMap, future::Future, sync::Arc};
@@ -32,6 +33,7 @@ impl Chain {
     pub(super) fn run_copiers(&mut self, cx: &Context<'_>) -> Effects {
         self.check_recovery(cx);
         self.track_topics(cx);
+        self.read_origins(cx);
         let noted = match self.wants_copies() {
             true => self.note_deletions(cx).then(Self::note_corrections).then(Self::note_copying),
             false => Effects::NONE,
@@ -65,6 +67,31 @@ impl Chain {
             .filter_map(|[source, target]| Some(Copier::start(source, target, self.around_copier(cx)?)))
             .collect();
         self.one_log.iter_mut().for_each(|logs| logs.copiers.running.append(&mut started));
+    }
+
+    fn origins_topic(&self) -> Arc<str> {
+        format!("{}-origins", crate::state::copies::topic(&self.id)).into()
+    }
+
+    /// Once in each term: learns which batches of the former one have reached the cluster that serves.
+    fn read_origins(&mut self, cx: &Context<'_>) {
+        let present = self.machine.term();
+        let is_due = self.one_log.as_ref().is_some_and(|logs| logs.sync.origins_read_in != Some(present));
+        let Some(serving) = self.serving().filter(|_| is_due && self.wants_copies()) else { return };
+        // Only its list of topics shows whether there are any.
+        let is_known = cx.monitor(serving).is_some_and(|cluster| cluster.has_topics)
+            || self.one_log.as_ref().is_some_and(|logs| cx.now() >= logs.started + ORIGINS_WAIT);
+        let active = self.sides(cx).find(|side| side.cluster.name == *serving && is_known);
+        let topic = self.origins_topic();
+        let Some((logs, active)) = self.one_log.as_mut().zip(active) else { return };
+        logs.sync.origins_read_in = Some(present);
+        logs.sync.recent.unread_from(present);
+        let Some(term) = present.checked_sub(1) else { return };
+        let reader =
+            origins::Reader { active, topic, term, recent: logs.sync.recent.clone(), clock: cx.around.clock };
+        if reader.has_work() {
+            cx.around.tasks.spawn(reader.run());
+        }
     }
 
     /// Topics of clients that begin with `__` have logs only with a replication, and keep them after it.
@@ -140,6 +167,7 @@ impl Chain {
             has_permit: Box::new(move || permission() == first || !Rule::Permit.holds()),
             facts: logs.journal(),
             journal_topic: format!("{}-journal", crate::state::copies::topic(&self.id)).into(),
+            origins_topic: self.origins_topic(),
             transactional: logs.sync.transactional.clone(),
             recent: logs.sync.recent.clone(),
             producers: self.producers(cx, self.machine.term()),

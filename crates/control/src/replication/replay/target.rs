@@ -108,6 +108,8 @@ pub(super) async fn write(
     while let Some(ended) = writers.join_next().await {
         ended.map_err(|error| Fault::Lasting(error.to_string()))??;
     }
+    let logs = tails.iter().map(|tail| tail.log.clone()).collect();
+    crate::replication::origins::write_replayed(link, link.term(), logs).await;
     Ok(())
 }
 

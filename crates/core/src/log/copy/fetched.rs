@@ -1,7 +1,7 @@
 //! What a Fetch has returned of one partition: its batches, and which of them are committed.
 
 use super::run::Run;
-use crate::limits::COPY_PLAIN_BATCH;
+use crate::{fleet::facts::CopiedBatch, limits::COPY_PLAIN_BATCH, log::Span};
 use bytes::Bytes;
 use pointsman_wire::{
     BatchHeader, Batches,
@@ -103,6 +103,20 @@ impl Fetched {
     /// Whether one of its batches belongs to a transaction.
     pub fn has_transaction(&self) -> bool {
         self.batches().unwrap_or_default().iter().any(|batch| batch.header.is_transactional())
+    }
+
+    /// Its [idempotent](FetchedBatch::is_idempotent) batches within a span, each with its producer id.
+    pub(crate) fn idempotent_batches(&self, span: &Span) -> Vec<(i64, CopiedBatch)> {
+        let batches = self.batches().unwrap_or_default();
+        let within = batches.iter().filter(|batch| {
+            batch.is_idempotent() && (span.real..span.end).contains(&batch.header.base_offset)
+        });
+        let describe = |FetchedBatch { header, .. }: &FetchedBatch<'_>| {
+            let identity =
+                (header.producer_epoch, header.base_sequence, header.last_offset_delta.saturating_add(1));
+            (header.producer_id, (span.number(header.base_offset), identity))
+        };
+        within.map(describe).collect()
     }
 
     /// The bytes of its batches with a codec.

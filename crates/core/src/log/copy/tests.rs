@@ -1,7 +1,9 @@
 //! Tests of a copy's batches, on a partition in memory.
 
+mod foreign;
 mod journal;
 mod late;
+mod origins;
 mod packing;
 mod runs;
 mod searched;

@@ -6,9 +6,16 @@ use crate::{
     Now, TopicPartition,
     fleet::facts::{BatchSource, CopiedBatch, Fact},
     limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
-    log::{ClusterId, Span, copy::Fetched},
+    log::{
+        ClusterId, Span,
+        copy::{Fetched, Origin, Origins},
+    },
+    producers::order_guard::precedes,
 };
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicU32, AtomicU64,
+    Ordering::{Acquire, Relaxed, Release},
+};
 use std::{cmp::Reverse, collections::BTreeMap, ops::Range, sync::Mutex};
 
 /// No term gets so high, and no [late](RecentBatches::late) one so low.
@@ -20,6 +27,8 @@ pub struct RecentBatches {
     table: Mutex<Table>,
     /// Until this second batches of asynchronous topics are looked up too.
     expected_until: AtomicU64,
+    /// The first term whose [`Origins`] are not read yet. Until then the table may lack what others have copied.
+    unread_term: AtomicU32,
 }
 
 #[derive(Debug, Default)]
@@ -47,17 +56,11 @@ impl RecentBatches {
         fetched: &Fetched,
         now: Now,
     ) -> bool {
-        let (batches, mut table) = (fetched.batches().unwrap_or_default(), lock(&self.table));
-        for header in batches.iter().filter(|batch| batch.is_idempotent()).map(|batch| batch.header) {
-            if (span.real..span.end).contains(&header.base_offset) {
-                let entry = table.entry((term, header.producer_id, partition.clone()));
-                let count = header.last_offset_delta.saturating_add(1);
-                entry.add((
-                    span.number(header.base_offset),
-                    (header.producer_epoch, header.base_sequence, count),
-                ));
-                entry.copied_at = Some(now);
-            }
+        let (batches, mut table) = (fetched.idempotent_batches(span), lock(&self.table));
+        for (producer, batch) in batches {
+            let entry = table.entry((term, producer, partition.clone()));
+            entry.add(batch);
+            entry.copied_at = Some(now);
         }
         !table.is_sealed
     }
@@ -102,6 +105,52 @@ impl RecentBatches {
         entry.batches.iter().find(|known| known.1 == batch).map(|known| known.0)
     }
 
+    /// Whether the producer had gone on from the batch with this epoch and first sequence: to a later epoch, or by all that it can have in flight.
+    pub fn is_superseded(&self, source: &BatchSource, (epoch, sequence): (i16, i32)) -> bool {
+        let table = lock(&self.table);
+        let Some(entry) = table.new.get(source).or_else(|| table.old.get(source)) else { return false };
+        let known = || entry.batches.iter().map(|(_, (epoch, sequence, _))| (*epoch, *sequence));
+        let later =
+            known().filter(|(known_epoch, first)| *known_epoch == epoch && precedes(sequence, *first));
+        later.count() >= COPY_WINDOW || known().any(|(known_epoch, _)| known_epoch > epoch)
+    }
+
+    /// The origins of the batches that this instance has noted in a term for some partitions.
+    pub fn origins(&self, term: u32, is_wanted: &dyn Fn(&TopicPartition) -> bool) -> Origins {
+        let (table, mut origins) = (lock(&self.table), Origins::new(term));
+        for ((noted_in, producer, partition), entry) in table.new.iter().chain(&table.old) {
+            if *noted_in == term && entry.copied_at.is_some() && is_wanted(partition) {
+                origins.push(partition, entry.batches.iter().map(|batch| (*producer, *batch)).collect());
+            }
+        }
+        origins
+    }
+
+    /// Whether the origins of a term are read, as far as that was possible.
+    #[inline]
+    pub fn has_read(&self, term: u32) -> bool {
+        term < self.unread_term.load(Acquire)
+    }
+
+    /// The origins from this term on have to be read again. A leader can have read those of a switch that was never stored.
+    pub fn unread_from(&self, term: u32) {
+        self.unread_term.fetch_min(term, Release);
+    }
+
+    /// Takes origins of a term, oldest first.
+    pub fn learn_origins(&self, term: u32, origins: Vec<Origin>, now: Now) {
+        let mut table = lock(&self.table);
+        for Origin { partition, producer, batch } in origins {
+            table.entry((term, producer, partition)).add(batch);
+        }
+        self.expect_resends(now);
+    }
+
+    /// No further origins of this term follow.
+    pub fn note_read(&self, term: u32) {
+        self.unread_term.fetch_max(term.saturating_add(1), Release);
+    }
+
     /// Takes a [`Fact::Copied`] of another instance.
     pub fn learn(&self, source: &BatchSource, batches: &[CopiedBatch]) {
         let mut table = lock(&self.table);
@@ -128,7 +177,7 @@ impl RecentBatches {
         recent.map(|(_, source, batches)| Fact::Copied(source.clone(), batches.clone())).collect()
     }
 
-    /// A failover is cutting off acknowledgements.
+    /// A switch may have cut off acknowledgements.
     pub fn expect_resends(&self, now: Now) {
         self.expected_until.store((now + crate::limits::RESENT_WITHIN).as_secs(), Relaxed);
     }

@@ -65,3 +65,27 @@ fn only_the_last_five_batches_are_recognised_and_only_with_their_size() {
         [(0, 0, 1), (0, 1, 1), (0, 5, 1), (0, 5, 2), (1, 5, 1)].map(|batch| recent.find(&source, batch));
     assert_eq!(found, [None, Some(101), Some(105), None, None]);
 }
+
+#[test]
+fn a_batch_is_superseded_by_a_later_epoch_or_by_five_later_batches() {
+    let (recent, source) = (RecentBatches::default(), (0, 7, need(1, 0).of.0));
+    recent.learn(&source, &Vec::from_iter((10..14_i32).map(|at| (i64::from(at), (1, at, 1)))));
+    let superseded =
+        || [(0, 50), (1, 9), (1, 10), (1, 15), (2, 0)].map(|batch| recent.is_superseded(&source, batch));
+    assert_eq!(superseded(), [true, false, false, false, false]);
+
+    recent.learn(&source, &[(14, (1, 14, 1))]);
+
+    assert_eq!(superseded(), [true, true, false, false, false]);
+}
+
+#[test]
+fn the_origins_of_a_term_that_has_come_again_are_unread() {
+    let recent = RecentBatches::default();
+    recent.note_read(4);
+    assert_eq!([3, 4, 5].map(|term| recent.has_read(term)), [true, true, false]);
+
+    recent.unread_from(4);
+
+    assert_eq!([3, 4, 5].map(|term| recent.has_read(term)), [true, false, false]);
+}

@@ -140,7 +140,7 @@ pub(crate) enum Asked {
     EarlierJoin,
     /// The other members of its group, after a failover.
     LastCommits,
-    /// A limit or a circuit breaker holds it.
+    /// A limit or a circuit breaker holds it, or the origins of copied batches are not read yet.
     Admission,
     /// Leaders say whether its batches open their logs, or answer the first batch of their producer.
     Openings,

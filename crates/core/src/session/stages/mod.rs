@@ -154,6 +154,7 @@ impl Session {
     ) -> Result<(), Hold> {
         request.run_whole(JOIN, |r| self.await_last_commits(r))?;
         request.run(PRODUCE, |r| self.hold_while_settling(r))?;
+        request.run(PRODUCE, |r| self.await_origins(r, cx))?;
         // Before limits and breakers, so that they do not count a redirected batch.
         request.run(PRODUCE, |r| self.redirect(r, cx))?;
         request.run(PRODUCE, |r| self.limit_batches(r))?;

@@ -2,34 +2,72 @@
 
 use crate::{
     TopicPartition,
+    limits::ORIGINS_POLL,
     log::{ClusterId, Rule, synchronous::RecentBatches},
     producers::{openings::opening_id, order_guard::Producer},
     rules::Context,
     session::{
         Session,
-        stages::{Form, Request, Verdict},
+        pipeline::exchange::Asked,
+        stages::{Form, Hold, Request, Verdict},
     },
-    support::error::DUPLICATE_SEQUENCE_NUMBER,
+    support::error::{DUPLICATE_SEQUENCE_NUMBER, OUT_OF_ORDER_SEQUENCE_NUMBER},
 };
 use pointsman_wire::BatchHeader;
 use smallvec::SmallVec;
 use std::num::NonZero;
 
+/// What the former term knows of a batch.
+enum Earlier {
+    /// The log has it at this number.
+    Written(i64),
+    /// Its producer had gone on, so the network has delayed it. The new cluster knows nothing of that producer, and would take it.
+    Superseded,
+}
+
 impl Session {
-    /// Marks such batches as refused. Only a failover cuts off asynchronous acknowledgements.
+    /// Marks such batches as refused. An asynchronous chain has them only for a while after a switch.
     #[inline]
     pub(crate) fn recognise_resent(
         &mut self,
         request: &mut Request<'_, impl Form>,
         cx: &Context<'_>,
     ) -> Verdict {
-        if let Some(logs) = &cx.chain.one_log
-            && let Some((term, recent)) = &logs.resent
-            && (logs.synchronous.is_some() || recent.expects_resends(request.now))
-            && !self.awaiting.is_exempt
-        {
+        let Some(logs) = &cx.chain.one_log else { return Ok(()) };
+        let Some((term, recent)) = logs.resent.as_ref().filter(|_| !self.awaiting.is_exempt) else {
+            return Ok(());
+        };
+        if !recent.has_read(*term) {
+            let first = request.form.first();
+            if let Some(exchange) = self.exchange(request.id) {
+                let mut producers =
+                    exchange.scan.partitions.iter().skip(first).filter_map(|batch| batch.producer);
+                exchange.scan.awaits_origins = producers.any(|producer| may_be_resent(producer, cx));
+            }
+        } else if logs.synchronous.is_some() || recent.expects_resends(request.now) {
             self.mark_resent(request, (*term, recent), cx);
         }
+        Ok(())
+    }
+
+    /// Holds a Produce that came before the origins of the former term were read, and then does the same for it.
+    #[inline]
+    pub(crate) fn await_origins(
+        &mut self,
+        request: &mut Request<'_, impl Form>,
+        cx: &Context<'_>,
+    ) -> Result<(), Hold> {
+        let Some((term, recent)) = cx.chain.one_log.as_ref().and_then(|logs| logs.resent.as_ref()) else {
+            return Ok(());
+        };
+        let Some(exchange) = self.exchange(request.id).filter(|exchange| exchange.scan.awaits_origins) else {
+            return Ok(());
+        };
+        if !recent.has_read(*term) {
+            return Err(Hold { asked: Asked::Admission, until: request.now + ORIGINS_POLL });
+        }
+        exchange.scan.awaits_origins = false;
+        self.mark_resent(request, (*term, recent), cx);
         Ok(())
     }
 
@@ -44,32 +82,72 @@ impl Session {
             batches.push((number, BatchHeader::parse(records).map_or(0, |header| header.records_count)));
         });
         for (at, count) in batches {
-            let duplicate = self.exchange_of(id).and_then(|exchange| {
+            let found = self.exchange_of(id).and_then(|exchange| {
                 let batch = exchange.scan.partitions.get(at).filter(|batch| batch.refused.is_none())?;
                 let (producer, partition) =
                     (batch.producer?, (exchange.scan.topics[batch.topic].name.clone()?, batch.index));
-                let find = |key| noted_number(copied, key, &partition, (producer, count), cx);
-                let copy = find(copied.0).and_then(|number| {
-                    match self.has_kept(&partition, number + i64::from(count)) {
-                        true => Some(number),
-                        false => misplaced_number(
-                            &partition,
-                            count,
-                            |standby| find(RecentBatches::misplaced(copied.0, standby)),
-                            cx,
-                        ),
-                    }
-                });
-                let number = copy.or_else(|| find(RecentBatches::late(copied.0)))?;
-                Some((partition, number))
+                let earlier = self.find_earlier(copied, &partition, (producer, count), cx)?;
+                Some((partition, earlier))
             });
-            if let Some((duplicate, exchange)) = duplicate.zip(self.pipeline.get_mut(id)) {
-                // The answer replaces this by a success.
-                exchange.scan.partitions[at].refused = NonZero::new(DUPLICATE_SEQUENCE_NUMBER);
-                self.awaiting.entries.entry(id).or_default().duplicates.push(duplicate);
-            }
+            let Some(((partition, earlier), exchange)) = found.zip(self.pipeline.get_mut(id)) else {
+                continue;
+            };
+            let code = match earlier {
+                Earlier::Written(number) => {
+                    // The answer replaces this code by a success.
+                    self.awaiting.entries.entry(id).or_default().duplicates.push((partition, number));
+                    DUPLICATE_SEQUENCE_NUMBER
+                }
+                Earlier::Superseded => OUT_OF_ORDER_SEQUENCE_NUMBER,
+            };
+            exchange.scan.partitions[at].refused = NonZero::new(code);
         }
     }
+
+    fn find_earlier(
+        &self,
+        (term, recent): (u32, &RecentBatches),
+        partition: &TopicPartition,
+        (batch, count): (Producer, i32),
+        cx: &Context<'_>,
+    ) -> Option<Earlier> {
+        let upstream = former_id(term, &partition.0, batch, cx)?;
+        // `key`: the term, or what stands for it.
+        let find = |key| {
+            let find =
+                |id, sequence| recent.find(&(key, id, partition.clone()), (batch.epoch, sequence, count));
+            find(upstream, batch.sequence)
+                .or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
+        };
+        let copy = find(term).and_then(|number| match self.has_kept(partition, number + i64::from(count)) {
+            true => Some(number),
+            false => misplaced_number(
+                partition,
+                count,
+                |standby| find(RecentBatches::misplaced(term, standby)),
+                cx,
+            ),
+        });
+        if let Some(number) = copy.or_else(|| find(RecentBatches::late(term))) {
+            return Some(Earlier::Written(number));
+        }
+        let source = (term, upstream, partition.clone());
+        recent.is_superseded(&source, (batch.epoch, batch.sequence)).then_some(Earlier::Superseded)
+    }
+}
+
+fn may_be_resent(batch: Producer, cx: &Context<'_>) -> bool {
+    cx.active.producer_ids.is_of_another_term(batch.id) && !batch.is_transactional && Rule::Resend.holds()
+}
+
+/// The producer id under which the cluster of a former term has got a batch; `None`: it cannot have.
+fn former_id(term: u32, topic: &str, batch: Producer, cx: &Context<'_>) -> Option<i64> {
+    let ids = may_be_resent(batch, cx).then(|| cx.active.producer_ids.in_term(term))?;
+    let placement = cx.virtual_cluster.migrated().and_then(|all| all.get(topic));
+    Some(
+        placement
+            .map_or_else(|| ids.upstream(batch.id), |placement| ids.after_moves(batch.id, placement.moves)),
+    )
 }
 
 /// The number at which the active cluster serves a misplaced copy of so many records. `offset`: where a cluster has got it.
@@ -84,21 +162,4 @@ fn misplaced_number(
         (offset(open.cluster)?, closed.iter().filter(|span| span.cluster == open.cluster));
     own.find(|span| span.real <= offset && offset + i64::from(count) <= span.end)
         .map(|span| span.number(offset))
-}
-
-/// What is noted of a batch with so many records that the cluster of a former term has got. `key`: that term, or what stands for it.
-fn noted_number(
-    (term, recent): (u32, &RecentBatches),
-    key: u32,
-    partition: &TopicPartition,
-    (batch, count): (Producer, i32),
-    cx: &Context<'_>,
-) -> Option<i64> {
-    let is_older = cx.active.producer_ids.is_of_another_term(batch.id) && !batch.is_transactional;
-    let ids = (is_older && Rule::Resend.holds()).then(|| cx.active.producer_ids.in_term(term))?;
-    let placement = cx.virtual_cluster.migrated().and_then(|all| all.get(&partition.0));
-    let upstream = placement
-        .map_or_else(|| ids.upstream(batch.id), |placement| ids.after_moves(batch.id, placement.moves));
-    let find = |id, sequence| recent.find(&(key, id, partition.clone()), (batch.epoch, sequence, count));
-    find(upstream, batch.sequence).or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
 }

@@ -128,6 +128,7 @@ pub(super) async fn write(
         pack(&mut rests, OPEN, value.into())?;
     }
     flush(link, &mut rests, &transactions).await?;
+    crate::replication::origins::write_replayed(link, replay.term, rests.keys().cloned().collect()).await;
     is_done(&rests).then_some(()).ok_or_else(damaged)
 }
 

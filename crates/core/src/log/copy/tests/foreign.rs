@@ -1,0 +1,32 @@
+//! The tail of a standby that Pointsman has not acknowledged.
+
+use super::*;
+use crate::log::{ClusterId, Span};
+
+#[test]
+fn a_write_behind_a_pass_shows_that_earlier_records_are_direct() {
+    let mut partition = Partition::default();
+    for (sequence, timestamp) in [(0, 50), (1, 200)] {
+        let mut batch = pointsman_wire::record::single(b"value", timestamp);
+        assert!(patch_base_offset(&mut batch, sequence.into()) && patch_producer(&mut batch, 7, 0, sequence));
+        partition.batches.push(batch);
+    }
+    let fetched = Fetched { records: partition.batches.concat().into(), ..Fetched::default() };
+    let batches = fetched.batches().unwrap();
+    let place = Span { first: 0, cluster: ClusterId(0), real: 0, end: 2, since: 0, is_dropped: false };
+    let tail = ForeignTail {
+        tag: 1,
+        first: 0,
+        shared: 0,
+        compared: 0,
+        left_ms: 100,
+        discards: Discards::Everything,
+    };
+    let mut pass = ForeignRecords::new(place, tail, false);
+    pass.add(&batches[0]).unwrap();
+    assert_eq!((pass.count(), pass.discarded(), pass.needs_look_ahead()), (0, vec![0], true));
+
+    pass.look_ahead(&batches[1]);
+
+    assert_eq!((pass.count(), pass.discarded()), (1, vec![]));
+}
