@@ -9,7 +9,7 @@ mod own_client;
 
 pub(crate) use admin::Admin;
 pub(crate) use client::{
-    ACKS_MS, Asker, Brokers, ByGroup, Call, Coordinators, Fault, PIPELINED, Side, THROTTLED, within,
+    ACKS_MS, Asker, Brokers, ByGroup, Call, Cause, Coordinators, Fault, PIPELINED, Side, THROTTLED, within,
 };
 pub(crate) use connection::{CLIENT, Connection};
 pub use error::CallError;

@@ -87,7 +87,7 @@ fn pause_after(
             );
             Some(LONG_INTERVAL)
         }
-        Err(Fault::Transient(why) | Fault::Lasting(why)) => {
+        Err(why) => {
             tracing::debug!(cluster, ?transactional_id, "a transaction is aborted later: {why}");
             Some(if is_old { LONG_INTERVAL } else { INTERVAL })
         }

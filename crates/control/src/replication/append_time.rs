@@ -33,7 +33,7 @@ pub(crate) fn restore_append_time(
     topics: Vec<Arc<str>>,
 ) -> impl Future<Output = ()> + Send + use<> {
     Box::pin(async move {
-        let mut fault = target.transient("a broker does not answer");
+        let mut fault = target.no_answer();
         let written = async {
             while let Err(last) = write(&target, &topics).await {
                 fault = last;

@@ -232,10 +232,10 @@ impl Follower {
         .err();
         let cluster = &*link.target.cluster.name;
         match &fault {
-            Some(Fault::Lasting(why)) if fault != known.fault => {
+            Some(why) if why.is_lasting() && !why.repeats(known.fault.as_ref()) => {
                 tracing::warn!(cluster, %group, "the commits cannot be copied: {why}");
             }
-            Some(Fault::Transient(why)) => {
+            Some(why) if why.is_transient() => {
                 tracing::debug!(cluster, %group, "the commits are copied later: {why}");
                 source.forget(group);
                 target.forget(group);

@@ -62,8 +62,8 @@ pub(super) async fn run(link: Arc<Link>) {
                     *next = Now::MAX;
                     done.extend([key]);
                 }
-                Err(Fault::Transient(why)) => tracing::debug!(%topic, "a deletion follows later: {why}"),
-                Err(Fault::Lasting(why)) => {
+                Err(why) if why.is_transient() => tracing::debug!(%topic, "a deletion follows later: {why}"),
+                Err(why) => {
                     tracing::warn!(%topic, "a deletion does not follow: {why}");
                     *next = link.now() + RETRY_REFUSED;
                 }

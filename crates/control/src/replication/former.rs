@@ -54,11 +54,11 @@ pub(super) async fn run(link: Arc<Link>) {
             for (topic, partitions) in refiller.due() {
                 match Box::pin(refiller.copy_topic(&topic, &partitions)).await {
                     Ok(()) => {}
-                    Err(Fault::Transient(why)) => {
+                    Err(why) if why.is_transient() => {
                         tracing::debug!(%topic, "the records from before its migration are copied later: {why}");
                         refiller.sides().iter().for_each(|side| (side.look_up)(from_ref(&topic)));
                     }
-                    Err(Fault::Lasting(why)) => {
+                    Err(why) => {
                         tracing::error!(%topic, "the records from before its migration get no copy: {why}");
                         pause = RETRY_STOPPED;
                     }
@@ -99,9 +99,9 @@ impl Refiller {
     async fn copy_topic(&mut self, topic: &Arc<str>, partitions: &[TopicPartition]) -> Result<(), Fault> {
         let (link, [from, to]) = (self.link.clone(), self.sides().map(|side| side.id));
         if !link.view().exclusive.contains(&to) {
-            return Err(Fault::Lasting(format!("another chain uses {} too", self.to.side.cluster.name)));
+            return Err(Fault::lasting(format!("another chain uses {} too", self.to.side.cluster.name)));
         } else if partitions.iter().any(|key| link.log(key).own_spans().any(|span| span.cluster != from)) {
-            return Err(Fault::Lasting("they lie on several clusters".into()));
+            return Err(Fault::lasting("they lie on several clusters"));
         }
         let mut topics = Topics::between(&link, &self.from.side, &self.to.side);
         topics.create(topic).await?;
@@ -115,7 +115,7 @@ impl Refiller {
             // The polls of the cleanup policies have not reached it yet.
             return Ok(());
         } else if let Some(name) = settings.unapplied {
-            return Err(Fault::Lasting(format!("a copy would differ because of {name}")));
+            return Err(Fault::lasting(format!("a copy would differ because of {name}")));
         }
         let mut changes = Vec::new();
         for key in partitions {
@@ -135,7 +135,7 @@ impl Refiller {
         }
         let (reply, stored) = oneshot::channel();
         (link.around.ask)(Request::Change(changes, reply));
-        stored.await.map_err(|_| Fault::Transient("a switch is in progress".into()))
+        stored.await.map_err(|_| Fault::transient("a switch is in progress"))
     }
 
     /// The partition must be empty there, or end with an earlier copy.
@@ -148,7 +148,7 @@ impl Refiller {
         if last.batches()?.first().is_some_and(|batch| Run::of(&batch.header).is_some()) {
             return Ok(());
         }
-        Err(Fault::Lasting(format!(
+        Err(Fault::lasting(format!(
             "{} has records of its own: save them, and delete the topic there",
             self.to.side.cluster.name
         )))
@@ -171,7 +171,7 @@ impl Refiller {
             self.link.pace(fetched.records.len()).await;
             let packing = Packing { batch_bytes, longest_gap: progress.places.longest_gap() };
             let packed = spawn_blocking(move || packing.pack(&fetched, rest.real..rest.end)).await;
-            let packed = packed.map_err(|error| Fault::Lasting(error.to_string()))??;
+            let packed = packed.map_err(|error| Fault::lasting(error.to_string()))??;
             if packed.batches.is_empty() && packed.jump.is_none() {
                 return Err(self.from.side.transient("its records cannot be read"));
             }

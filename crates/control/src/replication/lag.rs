@@ -327,10 +327,7 @@ impl Common {
     }
 
     fn reason(&self, partition: &Partition) -> Option<String> {
-        partition
-            .reason()
-            .cloned()
-            .or_else(|| self.unapplied.map(|name| format!("{name} keeps less on the standby")))
+        partition.reason().or_else(|| self.unapplied.map(|name| format!("{name} keeps less on the standby")))
     }
 }
 

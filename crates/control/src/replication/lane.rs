@@ -1,6 +1,9 @@
 //! A lane copies partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
 
+mod copying;
 mod roster;
+
+pub(super) use copying::{Checked, Copying};
 
 use super::{
     driver::{self, Addressed, Unpacked, Written},
@@ -13,9 +16,8 @@ use pointsman_core::{
     Now, TopicPartition,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
     log::{
-        self, OPEN, Places, Rule, Span,
-        copy::{Cursor, Fetched, Origins, Packed, Packing},
-        standby::Policy,
+        OPEN, Places, Rule, Span,
+        copy::{Cursor, Fetched, Origins, Packed},
     },
     support::error::UNKNOWN_PRODUCER_ID,
 };
@@ -27,7 +29,6 @@ use std::{
     time::Duration,
 };
 use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::sleep};
-use uuid::Uuid;
 
 /// How long a Fetch waits for records. Another partition joins the lane only after it.
 const WAIT_MS: u16 = 250;
@@ -52,69 +53,6 @@ const BUSY: usize = 64 << 10;
 pub(super) struct Lanes(Arc<Roster<(TopicPartition, Copying)>>);
 
 type Arrivals = Exit<(TopicPartition, Copying)>;
-
-/// A partition in a lane.
-pub(super) struct Copying {
-    /// What is left of the span that is being copied.
-    pub(super) rest: Span,
-    pub(super) cursor: Cursor,
-    pub(super) packing: Packing,
-    /// Of its topic on both clusters. Requests name it by name.
-    pub(super) ids: [Uuid; 2],
-    pub(super) checked: Checked,
-    /// The source offset at which its first copy may have ended.
-    pub(super) history_end: i64,
-    /// The lag at which its copy has to begin anew.
-    pub(super) longest_lag: Option<Duration>,
-    /// The records before this offset may be so old that compaction has removed tombstones among them.
-    pub(super) old_end: i64,
-    pub(super) active_at: Now,
-    pub(super) idle_after: Duration,
-    /// Answers may wait for it.
-    pub(super) is_synchronous: bool,
-}
-
-/// What the survey has relied on. When one of these changes, it checks the copy again.
-pub(super) struct Checked {
-    /// The leader epoch on the active cluster. In a later one it may have other records at copied offsets.
-    pub(super) epoch: i32,
-    /// The standby's first offset.
-    pub(super) start: i64,
-    pub(super) policy: Policy,
-    pub(super) at: Now,
-}
-
-impl Checked {
-    fn holds(&self, link: &Link, key @ (topic, _): &TopicPartition, log: &log::Log) -> bool {
-        link.source.leader_epoch(key) <= self.epoch
-            && link.policies().get(topic).is_none_or(|policy| *policy == self.policy)
-            && !link.has_lost_start(key, log, self.start)
-    }
-}
-
-impl Copying {
-    /// The leader epoch of a fetch, if the copy was not checked in it.
-    fn unchecked_epoch(&self, fetched: &Fetched) -> Option<i32> {
-        // Batches of a checked epoch lie before anything that an election has replaced.
-        Some(BatchHeader::parse(&fetched.records)?.partition_leader_epoch)
-            .filter(|epoch| self.rest.end == OPEN && *epoch > self.checked.epoch)
-    }
-
-    /// Releases the answers that wait for what is copied.
-    fn mark(&self, link: &Link, log: &TopicPartition) {
-        if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| self.is_synchronous) {
-            marks.set(&(log.clone(), self.ids[0]), self.rest.first, true);
-        }
-    }
-
-    fn kind(&self, link: &Link, topic: &str) -> Kind {
-        Kind { is_synchronous: self.is_synchronous, is_transactional: link.is_transactional(topic) }
-    }
-
-    fn is_overtaken(&self, fetched: &Fetched) -> bool {
-        self.rest.real < self.old_end && fetched.has_hole(&(self.rest.real..self.old_end))
-    }
-}
 
 struct Lane {
     link: Arc<Link>,
@@ -322,7 +260,7 @@ impl Lane {
                 continue;
             };
             if !self.link.note_copied(log, &copying.rest, fetched) {
-                return Err(Fault::Transient("a switch is in progress".into()));
+                return Err(Fault::transient("a switch is in progress"));
             }
             origins.add(log, &copying.rest, fetched);
         }
@@ -482,7 +420,7 @@ impl Lane {
             .collect();
         let all = driver::pack(work, bytes <= PACKED_INLINE)
             .await
-            .map_err(|error| Fault::Lasting(error.to_string()))?;
+            .map_err(|error| Fault::lasting(error.to_string()))?;
         let mut waiting = BTreeMap::new();
         for (log, packed) in all {
             match packed {

@@ -309,11 +309,11 @@ impl Deliverer {
             if hold.is_some_and(Hold::is_closed) {
                 return Err(not_held());
             } else if *link.log(log).open() != order.open {
-                return Err(Fault::Transient("the log has a new span".into()));
+                return Err(Fault::transient("the log has a new span"));
             } else if link.topic_ids(&log.0).is_none()
                 || !(link.log(log).has_diverged() || link.log(log).is_scattered())
             {
-                return Err(Fault::Transient("the topic was created again".into()));
+                return Err(Fault::transient("the topic was created again"));
             }
             link.late_answer(
                 &log.0,
@@ -391,5 +391,5 @@ fn report_discarded(link: &Link, (topic, partition): &TopicPartition, offsets: &
 }
 
 fn not_held() -> Fault {
-    Fault::Transient("produces could not be held for its late records".into())
+    Fault::transient("produces could not be held for its late records")
 }

@@ -316,7 +316,7 @@ impl Link {
     /// A cluster of the chain.
     pub(super) fn side(&self, id: ClusterId) -> Result<Side, Fault> {
         let found = self.view().sides.iter().find(|of| of.id == id).cloned();
-        found.ok_or_else(|| Fault::Transient("a cluster has left the chain".into()))
+        found.ok_or_else(|| Fault::transient("a cluster has left the chain"))
     }
 
     /// Where a partition begins on each cluster: at `start` on the active one, and elsewhere as last polled. One that has left the chain has nothing.
@@ -389,7 +389,7 @@ impl Link {
             return Vec::new();
         }
         let all = self.partitions();
-        let stopped = all.iter().filter(|(_, of)| matches!(of.fault, Some(Fault::Lasting(_))));
+        let stopped = all.iter().filter(|(_, of)| of.fault.as_ref().is_some_and(Fault::is_lasting));
         stopped.map(|((topic, _), _)| topic.clone()).collect()
     }
 
@@ -463,7 +463,7 @@ impl Link {
     pub(super) fn note_stop(&self, log: &TopicPartition, why: &str) {
         if let Some(of) = self.partitions().get_mut(log).filter(|of| of.owner == Owner::Peer) {
             of.follow(&self.log(log), self.target.id);
-            (of.fault, of.due) = (Some(Fault::Lasting(why.into())), self.now() + RETRY_STOPPED * 3 / 2);
+            (of.fault, of.due) = (Some(Fault::lasting(why).at(log)), self.now() + RETRY_STOPPED * 3 / 2);
             self.has_stopped.store(true, Ordering::Relaxed);
         }
     }
@@ -486,7 +486,7 @@ impl Link {
         self.edit(log, |of| {
             let pause = match &outcome {
                 Ok(()) => Duration::ZERO,
-                Err(Fault::Transient(why)) => {
+                Err(why) if why.is_transient() => {
                     tracing::debug!(cluster, %topic, partition, "the copy is retried: {why}");
                     [&self.source, &self.target]
                         .iter()
@@ -498,11 +498,11 @@ impl Link {
                     }
                     pause
                 }
-                Err(fault @ Fault::Lasting(why)) => {
-                    if of.fault.as_ref() != Some(fault) {
+                Err(why) => {
+                    if !why.repeats(of.fault.as_ref()) {
                         tracing::error!(cluster, %topic, partition, "the copy has stopped: {why}");
                     }
-                    self.tell_fleet(log, Some(why));
+                    self.tell_fleet(log, Some(&why.to_string()));
                     self.has_stopped.store(true, Ordering::Relaxed);
                     RETRY_STOPPED
                 }
@@ -540,7 +540,7 @@ impl Link {
 }
 
 pub(super) fn denied(link: &Link, name: &str) -> Fault {
-    Fault::Lasting(format!(
+    Fault::lasting(format!(
         "give Pointsman's user Write on the transactional id {name:?} on {}",
         link.target.cluster.name
     ))

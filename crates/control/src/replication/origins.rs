@@ -125,7 +125,8 @@ pub(super) async fn create_on_demand(link: Arc<Link>) {
         (link.target.look_up)(from_ref(topic));
         sleep(pause).await;
         pause = if created.is_ok() { CREATION_PAUSES[0] } else { CREATION_PAUSES[1].min(2 * pause) };
-        if let Err(Fault::Lasting(why)) = created
+        if let Err(why) = created
+            && why.is_lasting()
             && !std::mem::replace(&mut has_warned, true)
         {
             tracing::warn!(

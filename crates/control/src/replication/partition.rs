@@ -9,6 +9,7 @@ use pointsman_core::{
         standby::Memory,
     },
 };
+use std::fmt::Display;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Partition {
@@ -105,15 +106,16 @@ impl Partition {
     }
 
     /// What an operator has to do.
-    pub(super) fn need(&self) -> Option<&String> {
-        match &self.fault {
-            Some(Fault::Lasting(why)) => Some(why),
-            _ => self.alarm.as_ref().or(self.peers_stop.as_ref()),
+    pub(super) fn need(&self) -> Option<&dyn Display> {
+        match (&self.fault, self.alarm.as_ref().or(self.peers_stop.as_ref())) {
+            (Some(fault), _) if fault.is_lasting() => Some(fault),
+            (_, Some(why)) => Some(why),
+            (_, None) => None,
         }
     }
 
     /// That, or else why it is retried.
-    pub(super) fn reason(&self) -> Option<&String> {
-        self.need().or(self.fault.as_ref().map(|(Fault::Transient(why) | Fault::Lasting(why))| why))
+    pub(super) fn reason(&self) -> Option<String> {
+        self.need().map(ToString::to_string).or_else(|| self.fault.as_ref().map(Fault::to_string))
     }
 }

@@ -14,7 +14,7 @@ use super::{
     link::{Change, Fault, Link, Owner, Producers, RETRY, Request},
     listing,
 };
-use crate::kafka::Brokers;
+use crate::kafka::{Brokers, Cause};
 use pointsman_core::{
     Now, TopicPartition,
     limits::REPLAY_BYTES,
@@ -49,12 +49,12 @@ pub(super) async fn run(
     if open.is_empty() {
         return Ok(None);
     }
-    let (mut brokers, mut why) = (Brokers::new(&link.source), "a broker does not answer".to_owned());
+    let (mut brokers, mut why) = (Brokers::new(&link.source), Fault::from(Cause::NoAnswer));
     let end = link.now() + patience;
     let work = async {
         let found = loop {
             match Box::pin(source::find(link, &mut brokers, &open)).await {
-                Err(Fault::Transient(fault)) => why = fault,
+                Err(fault) if fault.is_transient() => why = fault,
                 outcome => break outcome?,
             }
             sleep(RETRY).await;
@@ -62,20 +62,18 @@ pub(super) async fn run(
         if found.transactions.is_empty() {
             return Ok(None);
         }
-        why = "the target was too slow; raise failover.catch_up".into();
+        why = Fault::transient("the target was too slow; raise failover.catch_up");
         let has_records = !found.tails.is_empty();
         match Box::pin(replay(link, &mut brokers, found, (producers.term, end))).await {
-            Err(Fault::Lasting(why)) if !has_records => {
+            Err(why) if why.is_lasting() && !has_records => {
                 tracing::warn!("the switch aborts open transactions without records: {why}");
                 Ok(None)
             }
             outcome => outcome.map(Some),
         }
     };
-    let outcome = timeout(patience, work).await.unwrap_or(Err(Fault::Transient(why)));
-    outcome.map_err(|(Fault::Transient(why) | Fault::Lasting(why))| {
-        format!("open transactions were not replayed: {why}")
-    })
+    let outcome = timeout(patience, work).await.unwrap_or(Err(why));
+    outcome.map_err(|why| format!("open transactions were not replayed: {why}"))
 }
 
 /// Asks the source about the commits whose answers were lost. Their producers would be fenced when they resend them after the switch.
@@ -104,7 +102,7 @@ async fn replay(
     let others_caught_up =
         || Box::pin(listing::caught_up(link.clone(), end.saturating_sub(link.now() + RETRY), &tails));
     // Nothing is written for a switch that another partition cancels.
-    others_caught_up().await.map_err(Fault::Transient)?;
+    others_caught_up().await.map_err(Fault::transient)?;
     let replay = Replay {
         term,
         from: link.source.id,
@@ -127,7 +125,7 @@ async fn replay(
         .iter()
         .filter_map(|open| Some((open.clone(), found.offsets.get(&open.source.producer)?.clone())));
     Box::pin(pending::write(link.clone(), offsets.collect())).await?;
-    others_caught_up().await.map_err(Fault::Transient)?;
+    others_caught_up().await.map_err(Fault::transient)?;
     tokio::try_join!(
         source::check_unchanged(source, &found),
         target::check_whole(&mut target, &found.tails)
@@ -189,7 +187,7 @@ impl Replayed {
     async fn store(&self) -> Result<(), Fault> {
         let Replay { from, to, .. } = self.replay;
         if !serde_json::to_vec(&self.replay).is_ok_and(|text| text.len() <= REPLAY_BYTES) {
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "the list of their partitions exceeds {} KiB",
                 REPLAY_BYTES >> 10
             )));
@@ -204,7 +202,7 @@ impl Replayed {
         (self.link.around.ask)(Request::Replay(self.replay.clone(), changes, reply));
         match stored.await.is_ok() && self.is_intact() {
             true => Ok(()),
-            false => Err(Fault::Transient("their logs have changed meanwhile".into())),
+            false => Err(Fault::transient("their logs have changed meanwhile")),
         }
     }
 }

@@ -123,7 +123,8 @@ fn assign(link: &Link, view: &View, log: &TopicPartition, partition: &mut Partit
     partition.peers_stop.take_if(|_| is_own);
     let owner = if is_own || link.needs_check(log) { Owner::Survey } else { Owner::Peer };
     if owner != partition.owner || (owner == Owner::Peer && partition.due <= link.now()) {
-        partition.peers_stop = partition.need().filter(|_| owner == Owner::Survey && !is_own).cloned();
+        partition.peers_stop =
+            partition.need().filter(|_| owner == Owner::Survey && !is_own).map(ToString::to_string);
         (partition.owner, partition.due) = (owner, Now::ZERO);
         (partition.cursor, partition.fault, partition.alarm) = (None, None, None);
     } else if partition.fault.is_some() && partition.has_new_places(&link.log(log), link.target.id) {
@@ -131,7 +132,7 @@ fn assign(link: &Link, view: &View, log: &TopicPartition, partition: &mut Partit
         partition.follow(&link.log(log), link.target.id);
         partition.fault.take_if(|_| owner == Owner::Peer);
         (partition.due, partition.failures) = (Now::ZERO, 0);
-    } else if matches!(partition.fault, Some(Fault::Transient(_)))
+    } else if partition.fault.as_ref().is_some_and(Fault::is_transient)
         && link.source.leader_epoch(log) > partition.tried_epoch
     {
         partition.tried_epoch = link.source.leader_epoch(log);
@@ -292,7 +293,7 @@ impl Survey {
         for topic in lacking.iter().filter(|topic| {
             view.share.leads && !view.topics.deleted(link.source.id, &topology).contains(*topic)
         }) {
-            if let Err(Fault::Transient(why) | Fault::Lasting(why)) = Topics::restore(link, topic).await {
+            if let Err(why) = Topics::restore(link, topic).await {
                 tracing::debug!(%topic, "the topic is created later: {why}");
             }
             (link.source.look_up)(std::slice::from_ref(topic));
@@ -312,7 +313,7 @@ impl Survey {
         });
         let (reply, stored) = oneshot::channel();
         (self.link.around.ask)(Request::Change(changes, reply));
-        let outcome = stored.await.map_err(|_| Fault::Transient("a switch is in progress".into()));
+        let outcome = stored.await.map_err(|_| Fault::transient("a switch is in progress"));
         keys.iter().for_each(|key| self.link.give_back(key, outcome.clone()));
         if ends_protection {
             self.link.verdict_due.notify_one();

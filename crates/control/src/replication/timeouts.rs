@@ -25,12 +25,12 @@ pub(super) async fn run(link: Arc<Link>) {
                 commits.set_timeout(&name, ms);
                 commits.holders.set_timeout(&name, Duration::from_millis(ms.unsigned_abs().into()));
             }
-            Ok(_) | Err(Fault::Lasting(_)) => {}
-            Err(Fault::Transient(why)) => {
+            Err(why) if why.is_transient() => {
                 tracing::debug!(transactional_id = ?name, "a time-out is looked up later: {why}");
                 commits.miss_timeout(&name, ids.term());
                 sleep(RETRY).await;
             }
+            Ok(_) | Err(_) => {}
         }
     }
 }

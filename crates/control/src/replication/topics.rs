@@ -102,7 +102,7 @@ impl Topics {
         }
         let stored = self.link.view().topics.clone();
         if stored.orphaned_by(topic) == Some(self.target.side.id) {
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "the topic was deleted on {}: delete it through Pointsman, or create it there to keep it",
                 self.target.side.cluster.name
             )));
@@ -177,7 +177,7 @@ impl Topics {
                     Verdicts::default().outcome(&standby, TIMESTAMP_TYPE) == Some(APPEND_TIME);
                 match outcome {
                     // A copy that has begun goes on, and its verdict names the setting.
-                    Err(Fault::Lasting(_)) if has_places(&self.link, topic) && !sets_timestamps => {}
+                    Err(why) if why.is_lasting() && has_places(&self.link, topic) && !sets_timestamps => {}
                     Ok(()) if sets_timestamps => {
                         return Err(self.link.target.transient("its copy needs CreateTime first"));
                     }
@@ -232,7 +232,7 @@ impl Topics {
             pass.waiting.extend(needs_ledger.then(|| topic.clone()));
             if standby.adapts() {
                 write::alter(&mut self.target, topic, harmless).await?;
-                return Err(Fault::Transient("the topic's settings have to be stored first".into()));
+                return Err(Fault::transient("the topic's settings have to be stored first"));
             }
         } else if view.share.leads {
             // The copy does not depend on it, and the next comparison retries it.
@@ -298,7 +298,7 @@ fn has_places(link: &Link, topic: &str) -> bool {
 
 fn ledger(stored: &log::Topics, topic: &str) -> Result<Option<Ledger>, Fault> {
     stored.ledger(topic).map_err(|error| {
-        Fault::Lasting(format!(
+        Fault::lasting(format!(
             "the stored settings of the topic cannot be read ({error}): run the release that wrote the state"
         ))
     })

@@ -41,7 +41,7 @@ pub(super) fn parse(commits: Commits) -> BTreeMap<TopicPartition, Checkpoint> {
 pub(super) async fn check_owned(site: &mut Site<'_>, logs: &[TopicPartition]) -> Result<(), Fault> {
     let stored = load(site).await?;
     let is_owned = logs.iter().all(|log| stored.get(log).is_some_and(|known| known.owner == site.id));
-    is_owned.then_some(()).ok_or_else(|| Fault::Lasting("another instance has taken over: let it end".into()))
+    is_owned.then_some(()).ok_or_else(|| Fault::lasting("another instance has taken over: let it end"))
 }
 
 /// `None` marks a copy as finished.

@@ -68,7 +68,7 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool
     let logs = Vec::from_iter(flaws.into_keys());
     check_stopped(site, topic, &logs).await?;
     let outcome = replace(site, topic, &logs, accept_loss).await;
-    outcome.or_else(|(Fault::Transient(why) | Fault::Lasting(why))| {
+    outcome.or_else(|why| {
         refuse(
             topic,
             &format!("{why}. Its clean copy is unfinished: repeat the step before any application starts"),
@@ -77,7 +77,7 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool
 }
 
 fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
-    Err(Fault::Lasting(format!("topic {topic}: {why}")))
+    Err(Fault::lasting(format!("topic {topic}: {why}")))
 }
 
 async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[TopicPartition]) -> Result<(), Fault> {
@@ -99,7 +99,7 @@ async fn stopped_groups(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<gro
     let groups = groups::read(site, &BTreeSet::new(), &[topic.clone()].into()).await?;
     match groups.iter().find(|group| group.is_running) {
         Some(group) => {
-            Err(Fault::Lasting(format!("group {:?} reads topic {topic}: stop it first", group.name)))
+            Err(Fault::lasting(format!("group {:?} reads topic {topic}: stop it first", group.name)))
         }
         None => Ok(groups),
     }
@@ -197,7 +197,7 @@ async fn read_back(
             !originals.is_empty() && !readback::is_whole(site, (log, &*copy), copy.end - 1).await?;
         if kept == [copy.end.abs_diff(start_of(copy))] || (accept_loss && is_truncated) {
             abandon(site, (log, &*copy), restore).await?;
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "the copy of partition {} has lost records, and is made again from the originals",
                 log.1
             )));
@@ -218,7 +218,7 @@ async fn abandon(
 ) -> Result<(), Fault> {
     for group in stopped_groups(site, &log.0).await? {
         if site.committed(&group.name).await?.get(log).is_some_and(|commit| commit.offset > copy.start) {
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "the copy of partition {} has lost records, and group {:?} is in it: move that back with `pointsman reset-offsets`",
                 log.1, group.name
             )));
@@ -234,12 +234,12 @@ async fn check_unchanged(site: &mut Site<'_>, copies: &Copies) -> Result<(), Fau
     for (log, copy) in copies {
         let present = retried!(site, settings(&mut site.brokers, log))?;
         if let Some(Setting { name, .. }) = present.into_iter().find(can_delete) {
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "its {name} was changed during the copy, so the originals are kept: stop what changes it"
             )));
         }
         if !readback::is_whole(site, (log, copy), copy.end - 1).await? {
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "the copy of partition {} has lost records, so the originals are kept",
                 log.1
             )));
@@ -320,7 +320,7 @@ async fn await_standbys(
 }
 
 fn original(site: &Site<'_>, log: &TopicPartition, offsets: Range<i64>) -> Result<Original, Fault> {
-    Original::new(&site.log(log), offsets).ok_or_else(|| Fault::Lasting(REORDERED.into()))
+    Original::new(&site.log(log), offsets).ok_or_else(|| Fault::lasting(REORDERED))
 }
 
 async fn append(site: &mut Site<'_>, log: &TopicPartition, batch_bytes: usize) -> Result<Range<i64>, Fault> {
@@ -339,7 +339,7 @@ async fn append(site: &mut Site<'_>, log: &TopicPartition, batch_bytes: usize) -
                 )
             })?;
             if offset != meant.start {
-                return Err(Fault::Lasting("a producer has written to it meanwhile: stop that".into()));
+                return Err(Fault::lasting("a producer has written to it meanwhile: stop that"));
             }
             end = meant.end;
             site.report.send_modify(|report| report.copied_records += meant.end.abs_diff(meant.start));
@@ -394,7 +394,7 @@ async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Re
             .iter()
             .any(|(log, copy)| group.positions.get(log).is_some_and(|at| at.direct.offset < start_of(copy)))
         {
-            return Err(Fault::Lasting(format!("group {:?} has committed meanwhile: stop it", group.name)));
+            return Err(Fault::lasting(format!("group {:?} has committed meanwhile: stop it", group.name)));
         }
     }
     Ok(())

@@ -50,7 +50,7 @@ pub struct Adaptation {
 /// A partition cannot be read.
 pub async fn unfit_topics(all: impl Iterator<Item = &Remains>, state: &State) -> Result<Vec<String>, String> {
     let sides = Vec::from_iter(all.map(|remains| &remains.side));
-    Box::pin(unfit::find(&sides, state)).await.map_err(|(Fault::Transient(why) | Fault::Lasting(why))| why)
+    Box::pin(unfit::find(&sides, state)).await.map_err(Fault::words)
 }
 
 impl Remains {

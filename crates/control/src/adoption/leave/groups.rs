@@ -68,8 +68,7 @@ async fn as_clients_see(
     let (side, snapshot) = (&site.chain.active, site.handle.snapshot().await.ok());
     let virtual_cluster =
         snapshot.as_ref().and_then(|snapshot| snapshot.virtual_cluster(site.chain.id.virtual_cluster()));
-    let virtual_cluster =
-        virtual_cluster.ok_or_else(|| Fault::Lasting("the process is shutting down".into()))?;
+    let virtual_cluster = virtual_cluster.ok_or_else(|| Fault::lasting("the process is shutting down"))?;
     let mut client = OwnClient::new(virtual_cluster, side.dialer.clone(), site.clock);
     let (mut admin, mut found) = (Admin::Session(&mut client), Vec::new());
     // Groups of Streams (KIP-1071) and of later protocols are described as dead.

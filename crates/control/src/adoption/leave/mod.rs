@@ -60,9 +60,7 @@ pub(crate) async fn run(
         }
         for chain in &chains {
             let mut site = Site::new(chain, (handle, clock), report);
-            Box::pin(step(&mut site, order))
-                .await
-                .map_err(|(Fault::Transient(why) | Fault::Lasting(why))| why)?;
+            Box::pin(step(&mut site, order)).await.map_err(Fault::words)?;
         }
         let is_missing = |name: &&Arc<str>| report.borrow().groups.iter().all(|found| found.group != **name);
         order

@@ -25,7 +25,7 @@ pub(super) async fn check_abandoned(site: &mut Site<'_>, log: &TopicPartition) -
             if base >= unchecked
                 && (header.base_sequence != 0 || header.records_count <= header.last_offset_delta)
             {
-                return Err(Fault::Lasting(format!(
+                return Err(Fault::lasting(format!(
                     "partition {} was compacted after an unfinished copy, so some keys may have older values: save the table, add \
                      --accept-loss, which deletes every key of that copy, and write those keys again",
                     log.1
@@ -71,9 +71,10 @@ fn records_from(batch: &FetchedBatch<'_>, from: i64) -> i64 {
     (i64::from(batch.header.records_count) - (from - batch.header.base_offset).max(0)).max(0)
 }
 
-pub(super) fn loss((_, index): &TopicPartition) -> Fault {
-    Fault::Lasting(format!(
+pub(super) fn loss(log @ (_, index): &TopicPartition) -> Fault {
+    Fault::lasting(format!(
         "partition {index} has lost records since its copy began, for example by retention or compaction: \
          save what it has, and add --accept-loss to go on without them"
     ))
+    .at(log)
 }

@@ -68,7 +68,7 @@ impl Patience {
 
     /// Pauses if another attempt may follow.
     pub(super) async fn allows(&self, fault: &Fault, side: &Side) -> bool {
-        let may_follow = matches!(fault, Fault::Transient(_)) && Instant::now() < self.0;
+        let may_follow = fault.is_transient() && Instant::now() < self.0;
         if may_follow {
             (side.look_up)(&[]);
             sleep(PAUSE).await;
@@ -127,7 +127,7 @@ impl<'a> Site<'a> {
             let (side, mut admin) = self.brokers.group_coordinator(group).await?;
             side.cluster.topology.forwarded.get().inspect(|own| own.note(Fingerprint::of_commits(group)));
             match side.ask(admin.commit_in_parts(None, group, commits)).await {
-                Err(_) if side.members(&mut admin, group).await?.is_some() => Err(Fault::Lasting(format!(
+                Err(_) if side.members(&mut admin, group).await?.is_some() => Err(Fault::lasting(format!(
                     "group {group:?} has started meanwhile: stop it, and repeat the step"
                 ))),
                 result => result,
@@ -154,7 +154,7 @@ pub(super) async fn read<T: Send + 'static>(
     let (fetched, next) = retried!(on side, fetch(brokers, log, from, only_committed))?;
     // Decompression must not delay the tasks that decide.
     let opened = spawn_blocking(move || open(&fetched)).await;
-    Ok((opened.map_err(|error| Fault::Lasting(error.to_string()))??, next))
+    Ok((opened.map_err(|error| Fault::lasting(error.to_string()))??, next))
 }
 
 async fn fetch(

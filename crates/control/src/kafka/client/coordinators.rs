@@ -161,7 +161,7 @@ impl Coordinators {
         // Every broker answers first, so that no commit is in flight when this returns.
         let mut outcome = Ok(());
         while let Some(ended) = calls.next().await {
-            let (answers, node, groups) = ended.map_err(|error| Fault::Transient(error.to_string()))?;
+            let (answers, node, groups) = ended.map_err(|error| Fault::transient(error.to_string()))?;
             let answers = answers.map_err(|fault| outcome = Err(fault)).unwrap_or_default();
             for ((group, _), answer) in groups.into_iter().zip(answers) {
                 self.nodes.extend(answer.is_ok().then(|| (group.clone(), node)));

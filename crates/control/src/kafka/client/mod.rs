@@ -6,7 +6,7 @@
 //! | [`Brokers`] | the connections of one task |
 //! | [`Coordinators`] | those, and the coordinator of each group |
 //!
-//! It never resends a write. A [`Fault`] tells the caller whether a retry can help.
+//! It never resends a write. A [`Fault`] tells the caller which cluster has failed, why, and whether a retry can help.
 
 pub(crate) mod asker;
 mod brokers;
@@ -20,6 +20,5 @@ mod tests;
 pub(crate) use asker::Asker;
 pub(crate) use brokers::{ACKS_MS, Brokers};
 pub(crate) use coordinators::{ByGroup, Call, Coordinators, PIPELINED};
-pub(crate) use fault::Fault;
-pub(crate) use reads::THROTTLED;
+pub(crate) use fault::{Cause, Fault, THROTTLED};
 pub(crate) use side::{Side, within};

@@ -1,6 +1,9 @@
 //! Reads of offsets and records from the leaders of partitions.
 
-use super::{brokers::Brokers, fault::Fault};
+use super::{
+    brokers::Brokers,
+    fault::{Cause, Fault},
+};
 use crate::kafka::admin::offsets::{END, START};
 use pointsman_core::{
     TopicPartition,
@@ -9,8 +12,6 @@ use pointsman_core::{
 };
 use std::{collections::BTreeMap, ops::Range, slice::from_ref};
 
-/// A broker answers a Fetch without any partition only for this reason (KIP-219). It then delays the next request of that connection.
-pub(crate) const THROTTLED: &str = "the fetch quota of Pointsman's user is used up";
 const THROTTLED_ATTEMPTS: usize = 20;
 
 impl Brokers {
@@ -25,7 +26,7 @@ impl Brokers {
         let partition = same.and_then(|topic| topic.partitions.get(usize::try_from(*index).ok()?));
         partition
             .map(|partition| partition.epoch)
-            .ok_or_else(|| side.transient("the topic was created again"))
+            .ok_or_else(|| side.transient("the topic was created again").at(log))
     }
 
     /// The offsets of these logs. Those with an error are left out.
@@ -82,11 +83,11 @@ impl Brokers {
     ) -> Result<Fetched, Fault> {
         for _ in 0..THROTTLED_ATTEMPTS {
             match self.read(log, offset, usize::MAX, only_committed).await {
-                Err(fault) if fault == self.side.transient(THROTTLED) => {}
+                Err(fault) if *fault.cause() == Cause::Throttled => {}
                 outcome => return outcome,
             }
         }
-        Err(self.side.transient(THROTTLED))
+        Err(self.side.fault(Cause::Throttled).at(log))
     }
 
     /// Visits the batches with these offsets.
@@ -101,7 +102,7 @@ impl Brokers {
             let fetched = self.read_on(log, offsets.start, only_committed).await?;
             let batches = fetched.batches()?;
             let next = batches.last().map(FetchedBatch::end).filter(|next| *next > offsets.start);
-            offsets.start = next.ok_or_else(|| self.side.transient("its records cannot be read"))?;
+            offsets.start = next.ok_or_else(|| self.side.transient("its records cannot be read").at(log))?;
             batches.iter().filter(|batch| batch.header.base_offset < offsets.end).try_for_each(&mut visit)?;
         }
         Ok(())
@@ -120,8 +121,8 @@ impl Brokers {
             ([(log.clone(), offset)], i32::try_from(bytes.min(COPY_PARTITION_BYTES)).unwrap_or(0));
         let answer = side.ask(admin.fetch(&wanted, [bytes; 2], only_committed)).await?.remove(log);
         answer
-            .ok_or_else(|| side.transient(THROTTLED))?
+            .ok_or_else(|| side.fault(Cause::Throttled).at(log))?
             .map(Fetched::from)
-            .map_err(|error| side.fault(&error))
+            .map_err(|error| side.fault(&error).at(log))
     }
 }

@@ -1,6 +1,9 @@
-//! One cluster as its client knows it: who leads what, how long a request may take, and what an error means.
+//! One cluster as its client knows it: who leads what, and how long a request may take.
 
-use super::{asker::Asker, fault::Fault};
+use super::{
+    asker::Asker,
+    fault::{Cause, Fault},
+};
 use crate::{
     kafka::{
         Admin, CallError, Connection,
@@ -14,7 +17,6 @@ use pointsman_core::{
     config::Address,
     limits::COPY_REQUEST,
     log::ClusterId,
-    support::error,
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -40,12 +42,8 @@ impl Side {
         Self { id: ClusterId(0), cluster, dialer, asker: Asker::detached(), look_up }
     }
 
-    pub(crate) fn leader(&self, (topic, index): &TopicPartition) -> Result<i32, Fault> {
-        self.cluster
-            .topology
-            .load()
-            .leader(topic, *index)
-            .ok_or_else(|| self.transient("the partition has no leader"))
+    pub(crate) fn leader(&self, log @ (topic, index): &TopicPartition) -> Result<i32, Fault> {
+        self.cluster.topology.load().leader(topic, *index).ok_or_else(|| self.fault(Cause::NoLeader).at(log))
     }
 
     /// Each leader's parts, in their order. Partitions without a leader are left out.
@@ -129,7 +127,7 @@ impl Side {
     /// Compiled once for each type of answer, and not for each request.
     async fn ask_boxed<T>(&self, request: Boxed<'_, Result<T, CallError>>) -> Result<T, Fault> {
         let answer = timeout(COPY_REQUEST, request).await;
-        answer.map_err(|_| self.transient("a broker does not answer"))?.map_err(|error| self.fault(&error))
+        answer.map_err(|_| self.no_answer())?.map_err(|error| self.fault(&error))
     }
 
     /// The part of a response about one partition.
@@ -153,39 +151,19 @@ impl Side {
         Ok(None)
     }
 
+    /// A condition on this cluster that should end by itself.
     pub(crate) fn transient(&self, why: &str) -> Fault {
-        Fault::Transient(format!("{}: {why}", self.cluster.name))
+        Fault::transient(why).on(&self.cluster)
     }
 
-    pub(crate) fn fault(&self, error: &CallError) -> Fault {
-        let CallError::Code { code, api, text } = error else { return self.transient(&error.to_string()) };
-        let text = text
-            .as_ref()
-            .filter(|text| !text.is_empty())
-            .map(|text| format!(" ({text})"))
-            .unwrap_or_default();
-        let why = format!("{} answers {api} with error code {code}{text}", self.cluster.name);
-        let remedy = match *code {
-            error::MESSAGE_TOO_LARGE | error::RECORD_LIST_TOO_LARGE => {
-                "raise the topic's max.message.bytes and segment.bytes"
-            }
-            error::OFFSET_METADATA_TOO_LARGE => "raise offset.metadata.max.bytes there",
-            error::INVALID_COMMIT_OFFSET_SIZE => "raise max.message.bytes of __consumer_offsets there",
-            error::TOPIC_AUTHORIZATION_FAILED
-            | error::GROUP_AUTHORIZATION_FAILED
-            | error::CLUSTER_AUTHORIZATION_FAILED => "give Pointsman's user that right there",
-            error::INVALID_TIMESTAMP => "let the topic accept the records' timestamps",
-            error::INVALID_TOPIC_EXCEPTION | error::INVALID_CONFIG | error::POLICY_VIOLATION => {
-                "make that cluster accept the topic and its settings"
-            }
-            error::INVALID_TRANSACTION_TIMEOUT => "raise transaction.max.timeout.ms there",
-            error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {
-                "give Pointsman's user Write on the transactional id there"
-            }
-            error::INVALID_RECORD => "a record is invalid there, for example because it has no key",
-            _ => return Fault::Transient(why),
-        };
-        Fault::Lasting(format!("{why}: {remedy}"))
+    /// A fault of this cluster. Its cause decides whether it needs an operator.
+    pub(crate) fn fault(&self, cause: impl Into<Cause>) -> Fault {
+        let cause: Cause = cause.into();
+        Fault::from(cause).on(&self.cluster)
+    }
+
+    pub(crate) fn no_answer(&self) -> Fault {
+        self.fault(Cause::NoAnswer)
     }
 }
 

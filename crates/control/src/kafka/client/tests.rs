@@ -61,17 +61,65 @@ fn only_an_error_with_a_remedy_needs_an_operator() {
         CallError::no_leader(),
         CallError::code(ApiKey::FETCH, TOPIC_AUTHORIZATION_FAILED),
     ];
+    assert_eq!(errors.map(|error| side(None).fault(&error).is_lasting()), [false, false, true]);
+}
+
+#[test]
+fn a_message_names_the_cluster_the_cause_and_the_remedy() {
+    let side = side(None);
+    let code = |code, text: &str| CallError::Code { code, api: "Fetch", text: Some(text.into()) };
+    let cases = [
+        (side.no_answer(), "east: a broker does not answer"),
+        (side.leader(&orders(2)).unwrap_err(), "east: the partition has no leader"),
+        (side.fault(Cause::Throttled), "east: the fetch quota of Pointsman's user is used up"),
+        (side.fault(&CallError::Refused), "east: connection refused"),
+        (side.fault(&code(6, "")), "east answers Fetch with error code 6"),
+        (
+            side.fault(&code(TOPIC_AUTHORIZATION_FAILED, "no")),
+            "east answers Fetch with error code 29 (no): give Pointsman's user that right there",
+        ),
+        (side.fault(Cause::Unfit("is too old".into())), "east is too old"),
+        (side.transient("it is down"), "east: it is down"),
+        (Fault::lasting("a part of it is lost"), "a part of it is lost"),
+    ];
+    for (fault, message) in cases {
+        assert_eq!(fault.to_string(), message);
+    }
+}
+
+#[test]
+fn a_message_does_not_decide_which_cluster_is_at_fault() {
+    let faults = [side(None).no_answer(), Fault::transient("east: a broker does not answer")];
     assert_eq!(
-        errors.map(|error| matches!(side(None).fault(&error), Fault::Lasting(_))),
-        [false, false, true]
+        faults.map(|fault| [fault.is_on("east"), fault.is_on("west")]),
+        [[true, false], [false, false]]
     );
+}
+
+#[test]
+fn a_fault_repeats_the_last_one_whoever_knows_the_partition() {
+    let side = side(None);
+    let fault = side.no_answer().at(&orders(0));
+    assert!(fault.repeats(Some(&side.no_answer())));
+    assert!(!fault.repeats(Some(&side.fault(Cause::NoLeader))));
+    assert!(!fault.repeats(Some(&Fault::from(Cause::NoAnswer))));
+    assert!(!fault.repeats(None));
+}
+
+#[test]
+fn a_fault_keeps_its_cause_and_its_message_after_the_last_retry() {
+    let fault = side(None).fault(Cause::Throttled).at(&orders(0));
+    let last = fault.clone().into_lasting();
+    assert!(fault.is_transient() && last.is_lasting());
+    assert_eq!(*last.cause(), Cause::Throttled);
+    assert_eq!(last.to_string(), fault.to_string());
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unanswered_request_fails_at_its_deadline() {
     let begun = Instant::now();
     let outcome: Result<(), _> = side(None).ask(pending()).await;
-    assert_eq!(outcome, Err(Fault::Transient("east: a broker does not answer".into())));
+    assert_eq!(outcome, Err(side(None).no_answer()));
     assert_eq!(begun.elapsed().as_secs(), COPY_REQUEST.as_secs());
 }
 

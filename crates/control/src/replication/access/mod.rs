@@ -132,11 +132,11 @@ fn principals(link: &Link) -> Result<(String, LocalPrincipals), Fault> {
     let view = link.view();
     // A prefix hides the denials that reach beyond it.
     if !view.exclusive.contains(&link.target.id) || link.target.dialer.renaming().is_some() {
-        return Err(Fault::Lasting("the standby has another chain or `as`; set them there yourself".into()));
+        return Err(Fault::lasting("the standby has another chain or `as`; set them there yourself"));
     }
     let own = |id| view.access.iter().find(|(known, _)| *known == id)?.1.own_principal();
     let own = own(link.source.id).and(own(link.target.id)).ok_or_else(|| {
-        Fault::Lasting("Pointsman's principal is unknown; set `principal` of both clusters".into())
+        Fault::lasting("Pointsman's principal is unknown; set `principal` of both clusters")
     })?;
     Ok((own, LocalPrincipals::configured(&Vec::from_iter(view.access.iter().map(|(_, access)| access)))))
 }
@@ -150,7 +150,8 @@ async fn read(brokers: &mut Brokers) -> Result<Rules, Fault> {
     Ok(rules)
 }
 
-fn failure((Fault::Transient(why) | Fault::Lasting(why)): Fault) -> String {
+fn failure(fault: Fault) -> String {
+    let why = fault.words();
     format!("ACLs or quotas are not copied: {why}")
 }
 

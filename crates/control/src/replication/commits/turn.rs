@@ -279,7 +279,7 @@ impl Turn<'_> {
         self.write_target(&standby, found).await?;
         self.known.outdated.clear();
         self.end_correction(link.target.id);
-        if has_conflict { Err(Fault::Lasting(DIRECT_READER.into())) } else { Ok(()) }
+        if has_conflict { Err(Fault::lasting(DIRECT_READER)) } else { Ok(()) }
     }
 
     fn steps(&mut self, present: &Commits, found: &Commits) -> Writes {
@@ -393,7 +393,7 @@ impl Turn<'_> {
         if link.now() < since + if has_clients { BLOCKED_BY_CLIENTS } else { BLOCKED } {
             return Ok(());
         } else if may_be_direct && Rule::DirectReader.holds() {
-            return Err(Fault::Lasting(DIRECT_READER.into()));
+            return Err(Fault::lasting(DIRECT_READER));
         }
         let _writing = link.begin_write().await;
         side.ask(admin.remove_from_standby(standby, &found)).await?;

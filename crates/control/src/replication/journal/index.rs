@@ -45,7 +45,7 @@ async fn read(link: &Link, index: &mut Partition) -> Result<std::convert::Infall
     loop {
         let next = shared.read(|journal| publish(link, journal));
         let records = timeout(link.timeout() + IDLE, index.read(next, IDLE)).await;
-        let records = records.map_err(|_| link.target.transient("a broker does not answer"))??;
+        let records = records.map_err(|_| link.target.no_answer())??;
         shared.known.send_if_modified(|journal| {
             records.iter().for_each(|record| record.apply_to(journal));
             !records.is_empty()
@@ -99,7 +99,7 @@ async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
             }
             let why = match timeout(link.timeout(), index.enter(&entry)).await {
                 Ok(Ok(_)) => break,
-                Ok(Err(Fault::Transient(why) | Fault::Lasting(why))) => why,
+                Ok(Err(fault)) => fault.to_string(),
                 Err(_) => "a broker does not answer".into(),
             };
             index = Partition::new(link, INDEX);

@@ -7,7 +7,7 @@ use super::{
     writer::{self, may_write},
 };
 use crate::{
-    kafka::Brokers,
+    kafka::{Brokers, Cause},
     replication::link::{Fault, Link, RETRY, RETRY_STOPPED, Vote},
 };
 use pointsman_core::Now;
@@ -33,7 +33,7 @@ pub(super) async fn run(link: Arc<Link>) {
             let is_first = link.journal.fault.borrow().is_none();
             let first = *since.insert(since.filter(|_| !is_first).unwrap_or(link.now()));
             let is_overdue = (is_of_probe || link.has_manifests) && link.now() >= first + PATIENCE;
-            let is_lasting = matches!(fault, Fault::Lasting(_)) || is_overdue;
+            let is_lasting = fault.is_lasting() || is_overdue;
             report(&link, fault, is_lasting, is_of_probe);
             pause = match (is_first, is_lasting) {
                 (true, _) => RETRY,
@@ -64,7 +64,7 @@ async fn probe(link: &Arc<Link>) -> Result<(), Fault> {
     for brokers in [&mut source, &mut target] {
         let (side, admin) = brokers.controller().await?;
         if !admin.lists_transactions() && !link.has_manifests {
-            return Err(Fault::Lasting(format!("{} is older than Kafka 3.0", side.cluster.name)));
+            return Err(side.fault(Cause::Unfit("is older than Kafka 3.0".into())));
         }
     }
     // A cluster creates its transaction log at the first question, and no failover should wait for that.

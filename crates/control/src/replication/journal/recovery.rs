@@ -84,7 +84,7 @@ async fn run(link: &Arc<Link>, producers: &Producers) -> Result<Recovered, Strin
     let (end, mut pause, mut refused) = (link.now() + patience, RETRY, Vec::new());
     loop {
         match Box::pin(attempt(link, producers, &mut refused)).await {
-            Err(Fault::Transient(why)) if link.now() < end => {
+            Err(why) if why.is_transient() && link.now() < end => {
                 tracing::debug!("the journal is replayed again: {why}");
             }
             outcome => return outcome.map_err(Fault::words),
@@ -119,13 +119,13 @@ async fn attempt(
 ) -> Result<Recovered, Fault> {
     let mut index = Partition::new(link, INDEX);
     if link.synchronous.is_none() && index.is_missing().await? {
-        return Err(Fault::Lasting("the standby has none".into()));
+        return Err(Fault::lasting("the standby has none"));
     }
     let mut journal = index.load().await?;
     if !link.view().up.contains(&link.target.id) {
         return Err(link.target.transient("it has not listed its topics"));
     } else if !journal.is_complete && !link.has_manifests {
-        return Err(Fault::Lasting("a part of it is lost".into()));
+        return Err(Fault::lasting("a part of it is lost"));
     }
     learn_topics(link, &journal).await?;
     let mut aborted = refused.clone();
@@ -169,7 +169,7 @@ async fn attempt(
         let (reply, stored) = oneshot::channel();
         (link.around.ask)(Request::Replay(replay.clone(), changes, reply));
         if stored.await.is_err() || !records::are_hidden(link, &rests) {
-            return Err(Fault::Transient("the logs have changed meanwhile".into()));
+            return Err(Fault::transient("the logs have changed meanwhile"));
         }
     }
     let continued =
@@ -209,7 +209,7 @@ where
         tasks.spawn(work(all.by_ref().take(size).collect()));
     }
     while let Some(ended) = tasks.join_next().await {
-        results.push(ended.map_err(|error| Fault::Lasting(error.to_string()))??);
+        results.push(ended.map_err(|error| Fault::lasting(error.to_string()))??);
     }
     Ok(results)
 }

@@ -66,7 +66,7 @@ impl Partition {
     }
 
     async fn append_entry(&mut self, entry: &Entry) -> Result<i64, Fault> {
-        self.append(&serde_json::to_vec(entry).map_err(|error| Fault::Lasting(error.to_string()))?).await
+        self.append(&serde_json::to_vec(entry).map_err(|error| Fault::lasting(error.to_string()))?).await
     }
 
     async fn create(&mut self) -> Result<(), Fault> {

@@ -153,7 +153,7 @@ impl Writer {
         if let Some(why) = refused.iter().find_map(|(topic, why)| {
             (!self.link.is_awaited() && !self.link.is_excepted(topic)).then_some(why)
         }) {
-            return Err(Fault::Lasting(why.clone()));
+            return Err(Fault::lasting(why.clone()));
         } else if !refused.is_empty() {
             self.link.note_difference();
             self.link.vote(crate::replication::link::Vote::TopicsBehind(refused));
@@ -165,7 +165,7 @@ impl Writer {
             }
             _ => return Ok(()),
         };
-        Err(Fault::Lasting(why))
+        Err(Fault::lasting(why))
     }
 
     /// Somebody else can delete the data, and only a failover would read them.
@@ -179,7 +179,7 @@ impl Writer {
         // The writer deletes data only after the seal that drops them. So in this order that never looks like a loss.
         let Ok(start) = self.data.offset(START).await else { return Ok(()) };
         if self.link.journal.read(first).is_some_and(|first| first < start) {
-            return Err(Fault::Lasting("its records were deleted on the standby".into()));
+            return Err(Fault::lasting("its records were deleted on the standby"));
         }
         Ok(())
     }
@@ -188,16 +188,8 @@ impl Writer {
     fn refusal(&self, log @ (topic, index): &TopicPartition, tail: &Tail) -> Option<String> {
         let partitions = self.link.partitions();
         let copy = partitions.get(log).filter(|_| !tail.offsets.is_empty())?;
-        let why = match copy.fault.as_ref()? {
-            Fault::Lasting(why) => why,
-            Fault::Transient(why)
-                if copy.failures >= REFUSALS
-                    && why.split([':', ' ']).next() == Some(&self.link.target.cluster.name) =>
-            {
-                why
-            }
-            Fault::Transient(_) => return None,
-        };
+        let standby = &self.link.target.cluster.name;
+        let why = copy.fault.as_ref().filter(|fault| is_refusal(fault, copy.failures, standby))?;
         Some(format!("the copy of partition {index} of topic {topic} has stopped: {why}"))
     }
 
@@ -322,10 +314,11 @@ impl Writer {
         answer: Option<Result<Fetched, CallError>>,
     ) -> Result<Option<i64>, Fault> {
         let lost = || {
-            Fault::Lasting(format!(
+            Fault::lasting(format!(
                 "the active cluster has lost records of partition {} of topic {}",
                 log.1, log.0
             ))
+            .at(log)
         };
         let tail = &draft.tails()[log];
         let fetched = match answer {
@@ -351,7 +344,7 @@ impl Writer {
             }
         }
         if !self.link.note_copied(log, &span, &fetched) {
-            return Err(Fault::Transient("a switch is in progress".into()));
+            return Err(Fault::transient("a switch is in progress"));
         }
         let batches = draft.read(log, &fetched)?;
         if !batches.is_empty() {
@@ -367,7 +360,7 @@ impl Writer {
         if self.parts.0.is_empty() {
             return Ok(());
         } else if draft.bytes() > JOURNAL_BYTES {
-            return Err(Fault::Lasting(format!(
+            return Err(Fault::lasting(format!(
                 "more than {} GiB were written since the oldest open transaction began",
                 JOURNAL_BYTES >> 30
             )));
@@ -400,7 +393,7 @@ impl Writer {
         (self.sealed, self.enclosed_at) = (Some(sealed?), enclosed_at?);
         let (sealed, after) = self.link.journal.read(|journal| (journal.sealed, first(journal)));
         if sealed != self.sealed {
-            return Err(Fault::Transient("another instance writes it".into()));
+            return Err(Fault::transient("another instance writes it"));
         } else if let Some(offset) = after.filter(|offset| *offset > before.unwrap_or(0)) {
             self.delete_before(DATA, offset);
         }
@@ -447,6 +440,11 @@ impl Writer {
     }
 }
 
+/// Whether a copy has stopped: it needs an operator, or has failed often in a row, and last on the standby.
+fn is_refusal(fault: &Fault, failures: u32, standby: &str) -> bool {
+    fault.is_lasting() || (failures >= REFUSALS && fault.is_on(standby))
+}
+
 async fn enter(link: &Link, index: &mut Partition, entry: &Entry) -> Result<i64, Fault> {
     let entered = timeout(COPY_REQUEST, index.enter(entry)).await;
     entered
@@ -454,10 +452,7 @@ async fn enter(link: &Link, index: &mut Partition, entry: &Entry) -> Result<i64,
 }
 
 fn note_data(draft: &mut Draft, offset: i64, value: &[u8]) -> Result<(), Fault> {
-    draft
-        .note_data(offset, value.len())
-        .then_some(())
-        .ok_or_else(|| Fault::Lasting("a part of it is lost".into()))
+    draft.note_data(offset, value.len()).then_some(()).ok_or_else(|| Fault::lasting("a part of it is lost"))
 }
 
 /// The number at which the copy of a tail's partition ends; −1: that is not known.
@@ -479,4 +474,25 @@ fn is_gone(link: &Link, log @ (topic, index): &TopicPartition, tail: &Tail) -> b
     let is_excepted = link.is_excepted(topic);
     let view = link.view();
     is_other || is_excepted || view.logs.get(topic, *index).is_none() || view.logs.has_left(topic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::cluster::{Cluster, topology::TopologyCell};
+
+    fn down(name: &str) -> Fault {
+        let topology = Arc::new(TopologyCell::new(Default::default()));
+        let cluster = Cluster { name: name.into(), bootstrap: Vec::new(), topology, ends: Arc::default() };
+        Fault::transient("it is down").on(&cluster)
+    }
+
+    #[test]
+    fn a_transient_fault_is_a_refusal_only_if_the_standby_repeats_it() {
+        assert!(is_refusal(&Fault::lasting("it is excluded"), 0, "a"));
+        assert!(is_refusal(&down("a"), REFUSALS, "a"));
+        assert!(!is_refusal(&down("a"), REFUSALS - 1, "a"));
+        assert!(!is_refusal(&down("b"), REFUSALS, "a"));
+        assert!(!is_refusal(&Fault::transient("a switch is in progress"), REFUSALS, "a"));
+    }
 }

@@ -157,6 +157,6 @@ async fn read(source: &mut Brokers, tail: &mut Tail) -> Result<(), Fault> {
     scan.await
 }
 
-fn waiting((topic, index): &TopicPartition, why: &str) -> Fault {
-    Fault::Transient(format!("partition {index} of topic {topic} {why}"))
+fn waiting(log @ (topic, index): &TopicPartition, why: &str) -> Fault {
+    Fault::transient(format!("partition {index} of topic {topic} {why}")).at(log)
 }

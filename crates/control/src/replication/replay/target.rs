@@ -32,7 +32,9 @@ pub(super) async fn register(
     for (open, ongoing) in &found.transactions {
         let producer = loop {
             match init(link, target, &open.name, ongoing.timeout_ms).await {
-                Err(Fault::Transient(why)) => tracing::debug!("a replay asks for its producer again: {why}"),
+                Err(why) if why.is_transient() => {
+                    tracing::debug!("a replay asks for its producer again: {why}");
+                }
                 outcome => break outcome?,
             }
             sleep(RETRY).await;
@@ -106,7 +108,7 @@ pub(super) async fn write(
         }));
     }
     while let Some(ended) = writers.join_next().await {
-        ended.map_err(|error| Fault::Lasting(error.to_string()))??;
+        ended.map_err(|error| Fault::lasting(error.to_string()))??;
     }
     let logs = tails.iter().map(|tail| tail.log.clone()).collect();
     crate::replication::origins::write_replayed(link, link.term(), logs).await;

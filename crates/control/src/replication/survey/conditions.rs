@@ -75,7 +75,7 @@ impl Survey {
                 .standing(&view.clusters, entries)
                 .map(|read| log.resume(&read, OPEN, link.starts(key, source.start)));
             if next.is_some_and(|next| next.siding || Some(next.number) < log.last_commit(entries)) {
-                return Err(Fault::Lasting(format!(
+                return Err(Fault::lasting(format!(
                     "group {group} has yet to read records that it passed over in an outage: start it, or delete it"
                 )));
             }

@@ -56,8 +56,7 @@ impl Subject {
         let source = source.ok_or_else(|| link.source.transient(SILENT))?;
         let target = target.ok_or_else(|| link.target.transient(SILENT))?;
         let (topic, index) = key;
-        let ids =
-            link.topic_ids(topic).ok_or_else(|| Fault::Transient("the topic was created again".into()))?;
+        let ids = link.topic_ids(topic).ok_or_else(|| Fault::transient("the topic was created again"))?;
         let log = link.log(key);
         link.edit(key, |known| known.follow(&log, link.target.id));
         let (view, known) = (link.view(), link.partitions().get(key).cloned().unwrap_or_default());

@@ -77,7 +77,7 @@ impl Survey {
         for (topic, reach) in topics {
             let is_open = match outcomes.get(&topic) {
                 Some(Ok(settings)) => settings.unapplied.is_some() && !self.link.view().share.leads,
-                outcome => matches!(outcome, Some(Err(Fault::Transient(_)))),
+                outcome => matches!(outcome, Some(Err(fault)) if fault.is_transient()),
             };
             self.compare_at.insert(topic.clone(), now + if is_open { PAUSE } else { INTERVAL });
             match outcomes.remove(&topic).filter(|_| reach == Reach::Both) {

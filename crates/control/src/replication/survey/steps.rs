@@ -1,12 +1,15 @@
 //! Carries out what the machine has decided.
 
 use super::{Survey, questions::Subject};
-use crate::replication::{
-    cuts,
-    lane::{Checked, Copying, FIRST_IDLE_AFTER},
-    link::{Change, Fault, Link, Request, Vote},
-    partition::{Order, Owner},
-    topics::Settings,
+use crate::{
+    kafka,
+    replication::{
+        cuts,
+        lane::{Checked, Copying, FIRST_IDLE_AFTER},
+        link::{Change, Fault, Link, Request, Vote},
+        partition::{Order, Owner},
+        topics::Settings,
+    },
 };
 use pointsman_core::{
     Now, TopicPartition,
@@ -26,7 +29,7 @@ impl Survey {
     pub(super) async fn carry_out(&mut self, subject: &Subject, step: Step) -> Result<Option<Change>, Fault> {
         let (link, Subject { key, facts, .. }) = (self.link.clone(), subject);
         if link.topic_ids(&key.0) != Some(subject.ids) {
-            return Err(Fault::Transient("the topic was created again".into()));
+            return Err(Fault::transient("the topic was created again"));
         }
         let is_whole = facts.places().is_some_and(|places| places.is_whole);
         link.edit(key, |partition| partition.memory.note_step(is_whole, facts.is_copy_empty(), link.now()));
@@ -37,7 +40,7 @@ impl Survey {
             Step::Copy { cursor, rest, is_old, .. } => self.copy(subject, (cursor, rest), is_old).await?,
             _ if !link.view().share.leads => {
                 link.tell_fleet(key, None);
-                return Err(Fault::Transient("the leader has to store a new place".into()));
+                return Err(Fault::transient("the leader has to store a new place"));
             }
             Step::Store { places, kept, cause } => {
                 if let Some(Cause::Differs(number)) = cause {
@@ -200,11 +203,11 @@ fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &
 
 fn fault(link: &Link, subject: &Subject, halt: Halt) -> Fault {
     match halt {
-        Halt::Occupied => Fault::Lasting(format!("{} {halt}", link.target.cluster.name)),
-        Halt::Excluded if subject.facts.places().is_none() => Fault::Transient(halt.to_string()),
-        Halt::Excluded | Halt::Stranger | Halt::Unrelated => Fault::Lasting(halt.to_string()),
+        Halt::Occupied => link.target.fault(kafka::Cause::Unfit(halt.to_string())),
+        Halt::Excluded if subject.facts.places().is_none() => Fault::transient(halt.to_string()),
+        Halt::Excluded | Halt::Stranger | Halt::Unrelated => Fault::lasting(halt.to_string()),
         Halt::OpenTransaction(_) | Halt::Undecided | Halt::Cut | Halt::DirectWriter => {
-            Fault::Transient(halt.to_string())
+            Fault::transient(halt.to_string())
         }
     }
 }

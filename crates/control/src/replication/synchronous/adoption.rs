@@ -27,7 +27,7 @@ pub(super) async fn prepare(standby: &Standby, target: &mut Brokers) -> Result<(
     if let Some(why) =
         fault.or_else(|| journal.read(|known| (known.next == 0).then(|| "it has no journal yet".into())))
     {
-        return Err(Fault::Transient(why));
+        return Err(Fault::transient(why));
     }
     if let Some(topic) = standby
         .link
@@ -35,7 +35,7 @@ pub(super) async fn prepare(standby: &Standby, target: &mut Brokers) -> Result<(
         .iter()
         .find(|topic| standby.link.is_transactional(topic) && !standby.link.is_excepted(topic))
     {
-        return Err(Fault::Transient(format!("the copy of topic {topic} has stopped")));
+        return Err(Fault::transient(format!("the copy of topic {topic} has stopped")));
     }
     if standby.link.has_transactions() {
         target.transaction_coordinator("pointsman").await?;
@@ -65,7 +65,7 @@ pub(super) async fn join(standby: &Standby) -> Result<(), Fault> {
     timeout(standby.timeout(), index.enter(&Entry::Notes(notes))).await.map_err(slow)??;
     while !undescribed.is_empty() || !link.journal.read(beginnings).is_disjoint(&unknown) {
         if !link.is_awaited() || !link.view().share.leads {
-            return Err(Fault::Transient("it waits for the end of a transaction".into()));
+            return Err(Fault::transient("it waits for the end of a transaction"));
         }
         sleep(2 * RETRY).await;
         if !undescribed.is_empty() {

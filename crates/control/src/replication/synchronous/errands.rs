@@ -126,7 +126,7 @@ impl Runner {
         (if is_standbys { &link.target } else { &link.source }.look_up)(&[]);
         let has_client =
             || marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..) | Job::Transaction(_)));
-        let (is_refused, timeout) = (matches!(fault, Fault::Lasting(_)), self.standby.timeout());
+        let (is_refused, timeout) = (fault.is_lasting(), self.standby.timeout());
         let why = format!("offsets cannot be copied: {}", fault.words());
         match (is_refused, is_standbys) {
             (true, false) if link.view().expects_rescue => {}
@@ -293,7 +293,8 @@ fn on<T>(
 ) -> impl Future<Output = Result<T, Failure>> {
     let work = timeout(standby.timeout(), Box::pin(work));
     async move {
-        let outcome = work.await.unwrap_or_else(|_| Err(side.transient("a broker does not answer")));
+        let why = "no result in time: a transaction with offsets has not ended, or a broker is slow";
+        let outcome = work.await.unwrap_or_else(|_| Err(side.transient(why)));
         outcome.map_err(|fault| Failure(fault, side.id == standby.link.target.id))
     }
 }

@@ -1,7 +1,7 @@
 //! Takes topics without a usable copy out of sync before answers wait for them in vain, and takes them back in.
 
 use super::{Standby, until};
-use crate::replication::link::{Fault, Link, Vote};
+use crate::replication::link::{Link, Vote};
 use pointsman_core::{
     Now, TopicPartition,
     log::{
@@ -92,7 +92,7 @@ impl Standby {
                 .map(|(log, known)| (log.clone(), known.fault.clone(), known.memory.lag)),
         );
         let lacking = faults.into_iter().find(|(log, fault, lag)| match fault {
-            Some(Fault::Lasting(_)) => true,
+            Some(fault) if fault.is_lasting() => true,
             _ if link.is_awaited() => age >= self.timeout() / 2 && link.whole_place(log).is_none(),
             _ => {
                 age >= JOIN_PATIENCE

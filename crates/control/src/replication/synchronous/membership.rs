@@ -3,7 +3,10 @@
 use super::{Standby, adoption, until};
 use crate::{
     kafka::{Brokers, CallError, THROTTLED},
-    replication::link::{Fault, Overdue, Vote},
+    replication::{
+        link::{Fault, Overdue, Vote},
+        partition::Partition,
+    },
 };
 use pointsman_core::{
     TopicPartition,
@@ -33,8 +36,10 @@ const CHECKS: u32 = 4;
 enum Source {
     /// With the number of its last stable offset, or for a journal of its end.
     Stable(i64),
-    /// It is alive, and does not let the copier read, for this reason.
-    Withholds(&'static str),
+    /// It is alive, but the copier's quota is used up.
+    Throttled,
+    /// It is alive, and does not let the copier read.
+    Refuses,
 }
 
 /// On the leader: brings the standby into sync whenever it is not.
@@ -92,7 +97,7 @@ pub(super) async fn time_waits(standby: Standby) {
             *checks += 1;
             sources.get(&of.0).is_some_and(|source| match source {
                 Source::Stable(stable) => marks.copied(of) < wanted.number.min(*stable).max(wanted.written),
-                Source::Withholds(_) => marks.copied(of) < wanted.number,
+                Source::Throttled | Source::Refuses => marks.copied(of) < wanted.number,
             })
         });
         if let Some((of, _)) = waits.iter().find(|(_, (_, checks))| *checks >= CHECKS) {
@@ -101,12 +106,13 @@ pub(super) async fn time_waits(standby: Standby) {
                     "an open transaction holds back the copy"
                 }
                 Source::Stable(_) => "the copy is too slow",
-                Source::Withholds(why) => why,
+                Source::Throttled => THROTTLED,
+                Source::Refuses => "the active cluster refuses the Fetch",
             };
             // Those that have waited for half the time show whether the whole standby is slow.
             let late = waits.iter().filter(|(_, (_, checks))| 2 * checks >= CHECKS);
             standby.complain_unless_rescued(match sources[&of.0] {
-                Source::Withholds(THROTTLED) => Overdue::Standby(standby.reason(&of.0, why)),
+                Source::Throttled => Overdue::Standby(standby.reason(&of.0, why)),
                 _ => Overdue::Topics(
                     late.rev().map(|((log, _), _)| (log.0.clone(), standby.reason(log, why))).collect(),
                 ),
@@ -132,8 +138,10 @@ impl Standby {
         }
         // A cluster creates its log of offsets at the first question, which takes a while.
         let (side, mut admin) = target.controller().await.map_err(Fault::words)?;
-        if let Err(Fault::Transient(why)) = side.ask(admin.coordinator("pointsman")).await {
-            return Err(why);
+        if let Err(fault) = side.ask(admin.coordinator("pointsman")).await
+            && fault.is_transient()
+        {
+            return Err(fault.to_string());
         }
         if self.link.has_journal() {
             adoption::prepare(self, target).await.map_err(Fault::words)?;
@@ -169,7 +177,7 @@ impl Standby {
     }
 
     pub(super) fn reason(&self, log @ (topic, index): &TopicPartition, otherwise: &str) -> String {
-        let fault = self.link.partitions().get(log).and_then(|known| known.reason().cloned());
+        let fault = self.link.partitions().get(log).and_then(Partition::reason);
         let fault = fault.or_else(|| self.link.journal.fault.borrow().clone());
         format!("partition {index} of topic {topic}: {}", fault.as_deref().unwrap_or(otherwise))
     }
@@ -200,7 +208,7 @@ impl Standby {
         while let Some(read) = reads.join_next().await {
             let Ok(Ok(Ok((wanted, answers)))) = read else { continue };
             if answers.is_empty() {
-                found.extend(wanted.into_iter().map(|(log, _)| (log, Source::Withholds(THROTTLED))));
+                found.extend(wanted.into_iter().map(|(log, _)| (log, Source::Throttled)));
             }
             for (log, answer) in answers {
                 match answer {
@@ -213,8 +221,8 @@ impl Standby {
                     Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }) => {
                         self.marks.forget(|of| of.0 == log);
                     }
-                    Err(error) if matches!(link.source.fault(&error), Fault::Lasting(_)) => {
-                        found.insert(log, Source::Withholds("the active cluster refuses the Fetch"));
+                    Err(error) if link.source.fault(&error).is_lasting() => {
+                        found.insert(log, Source::Refuses);
                     }
                     Err(_) => {}
                 }

@@ -32,7 +32,7 @@ pub(super) async fn create(
         outcome = side
             .ask(admin.create(NewTopic { name, partitions, replicas, settings, wait_ms: ACKS_MS }, false))
             .await;
-        if !matches!(outcome, Err(Fault::Lasting(_))) {
+        if !outcome.as_ref().is_err_and(Fault::is_lasting) {
             break;
         }
     }
@@ -50,7 +50,7 @@ pub(super) async fn alter_others(
     for change in verdicts.writes() {
         if !is_vital(change.0) {
             match send(brokers, topic, &[change]).await {
-                Err(Fault::Lasting(_)) => refused.push(change.0.to_owned()),
+                Err(fault) if fault.is_lasting() => refused.push(change.0.to_owned()),
                 outcome => outcome?,
             }
         }
@@ -83,10 +83,10 @@ async fn send(brokers: &mut Brokers, topic: &str, changes: &[(&str, Option<&str>
     let (cluster, outcome) = (&*side.cluster.name, side.ask(admin.alter(topic, changes)).await);
     match &outcome {
         Ok(()) => tracing::info!(cluster, topic, settings, "the settings of a topic were changed"),
-        Err(Fault::Lasting(why)) => {
+        Err(why) if why.is_lasting() => {
             tracing::warn!(cluster, topic, settings, "the settings do not follow: {why}");
         }
-        Err(Fault::Transient(_)) => {}
+        Err(_) => {}
     }
     outcome
 }

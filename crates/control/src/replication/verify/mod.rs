@@ -85,7 +85,7 @@ async fn compare_all(link: &Link, mut pending: Vec<TopicPartition>, report: &Rep
             for log in chunk {
                 match comparer.compare(log, bounds.remove(log)).await {
                     Ok(Outcome::Different(..)) if suspected.insert(log.clone()) => pending.push(log.clone()),
-                    Err(Fault::Transient(_)) if attempt < ATTEMPTS => pending.push(log.clone()),
+                    Err(fault) if fault.is_transient() && attempt < ATTEMPTS => pending.push(log.clone()),
                     outcome => {
                         report.send_modify(|report| note(report, &link.target.cluster.name, log, outcome));
                     }
@@ -117,9 +117,9 @@ fn note(
             report.different += 1;
             (kind, Some(number), why.into())
         }
-        Err(Fault::Transient(why) | Fault::Lasting(why)) => {
+        Err(fault) => {
             report.not_compared += 1;
-            (FindingKind::NotCompared, None, why)
+            (FindingKind::NotCompared, None, fault.to_string())
         }
     };
     report.findings.push(Finding {

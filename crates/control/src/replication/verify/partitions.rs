@@ -71,16 +71,16 @@ impl<'a> Comparer<'a> {
     ) -> Result<Outcome, Fault> {
         let link = self.link;
         if !link.is_up() {
-            return Err(Fault::Transient("one of the clusters has no quorum".into()));
+            return Err(Fault::transient("one of the clusters has no quorum"));
         }
         check_running(link, key, false)?;
         let Some(bounds) = bounds else {
             [&link.source, &link.target].iter().for_each(|side| (side.look_up)(from_ref(&key.0)));
-            return Err(Fault::Transient("no leader reports the partition's offsets".into()));
+            return Err(Fault::transient("no leader reports the partition's offsets"));
         };
         let outcome = self.read(key, &bounds, whole(bounds.log.places(link.target.id))?).await?;
         if link.topic_ids(&key.0).is_none() || link.log(key) != bounds.log {
-            return Err(Fault::Transient("its copy was moved or given up during the comparison".into()));
+            return Err(Fault::transient("its copy was moved or given up during the comparison"));
         } else if let Outcome::Equal(counts) = &outcome {
             check_running(link, key, counts.lag > 0)?;
         }
@@ -89,7 +89,7 @@ impl<'a> Comparer<'a> {
 
     /// Compares a copy that no lane has, as far as it goes.
     pub(super) async fn audit(&mut self, key: &TopicPartition) -> Result<Outcome, Fault> {
-        let silent = || Fault::Transient("no leader reports the partition's offsets".into());
+        let silent = || Fault::transient("no leader reports the partition's offsets");
         let bounds = self.bounds(from_ref(key)).await.remove(key).ok_or_else(silent)?;
         self.read(key, &bounds, bounds.log.places(self.link.target.id).ok_or_else(silent)?).await
     }
@@ -181,7 +181,7 @@ fn whole(places: Option<&Places>) -> Result<&Places, Fault> {
         Some((_, Stage::FirstCopy)) => Err("its first copy has not ended"),
         Some((places, Stage::Following)) => Ok(places),
     }
-    .map_err(|why| Fault::Transient(why.into()))
+    .map_err(Fault::transient)
 }
 
 /// A copy that does not get further is equal up to its end, but must not pass.
@@ -189,14 +189,14 @@ fn check_running(link: &Link, key @ (topic, _): &TopicPartition, is_behind: bool
     let (topics, known) =
         (link.progress.borrow().topics.clone(), link.partitions().get(key).cloned().unwrap_or_default());
     if let Some(why) = known.need() {
-        return Err(Fault::Lasting(format!("its copy has stopped: {why}")));
+        return Err(Fault::lasting(format!("its copy has stopped: {why}")));
     } else if let Some(why) = known.reason().filter(|_| is_behind) {
-        return Err(Fault::Transient(format!("its copy is failing: {why}")));
+        return Err(Fault::transient(format!("its copy is failing: {why}")));
     }
     // The comparison itself decides on every other flaw.
     match topics.binary_search_by(|copy| copy.topic.cmp(topic)).map(|at| &topics[at]) {
         Ok(copy) if copy.flaw == Some(Flaw::Settings) => {
-            Err(Fault::Lasting(copy.reason.clone().unwrap_or_default()))
+            Err(Fault::lasting(copy.reason.clone().unwrap_or_default()))
         }
         _ => Ok(()),
     }

@@ -56,7 +56,7 @@ impl<'a> Reader<'a> {
         let (digests, next) = spawn_blocking(move || digests(&fetched, rest))
             .await
             .map_err(|_| side.transient("its records cannot be read"))?
-            .map_err(|bad| Fault::Lasting(format!("{}: {bad}", side.cluster.name)))?;
+            .map_err(|bad| Fault::from(bad).on(&side.cluster).at(self.log))?;
         self.wanted.start = match () {
             () if next > rest.real => rest.number(next),
             // No cleaner reads beyond an open transaction either.
@@ -83,7 +83,7 @@ impl Records for Reader<'_> {
         {
             match self.fetch(rest).await {
                 Ok(()) => failures = 0,
-                Err(Fault::Transient(_)) if failures < ATTEMPTS => {
+                Err(fault) if fault.is_transient() && failures < ATTEMPTS => {
                     failures += 1;
                     (self.brokers.side.look_up)(from_ref(&self.log.0));
                     // Retention may have overtaken the reader.
@@ -91,7 +91,7 @@ impl Records for Reader<'_> {
                         sleep(PAUSE).await;
                     }
                 }
-                Err(Fault::Transient(why) | Fault::Lasting(why)) => return Err(Fault::Lasting(why)),
+                Err(fault) => return Err(fault.into_lasting()),
             }
         }
         Ok(self.buffer.pop_front())

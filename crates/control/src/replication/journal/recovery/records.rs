@@ -103,7 +103,7 @@ pub(super) async fn write(
         replay.transactions.iter().map(|open| (open.source.producer.0, open.clone())),
     ));
     let (mut data, mut held) = (Partition::new(link, DATA), 0);
-    let damaged = || Fault::Lasting("a part of it is lost".into());
+    let damaged = || Fault::lasting("a part of it is lost");
     let pack = |rests: &mut Rests, offset, value| {
         let mut bytes = 0;
         for (log, batches) in Parts::decode(value).ok_or_else(damaged)?.0 {

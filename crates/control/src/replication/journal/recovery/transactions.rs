@@ -129,7 +129,7 @@ async fn register_some(
         let mut attempts = 1..INIT_ATTEMPTS;
         let outcome = loop {
             match (init(&link, &mut target, &name, known.timeout_ms).await, attempts.next()) {
-                (Err(Fault::Transient(_)), Some(attempt)) => sleep(RETRY / 10 * attempt).await,
+                (Err(fault), Some(attempt)) if fault.is_transient() => sleep(RETRY / 10 * attempt).await,
                 (outcome, _) => break outcome,
             }
         };
@@ -137,7 +137,9 @@ async fn register_some(
             Ok(producer) => {
                 resumed.extend((known.phase != Phase::Fenced).then(|| Resumed::new(name, known, producer)));
             }
-            Err(Fault::Lasting(why)) => refused.extend((known.phase == Phase::Open).then_some((name, why))),
+            Err(fault) if fault.is_lasting() => {
+                refused.extend((known.phase == Phase::Open).then(|| (name, fault.to_string())));
+            }
             Err(fault) => return Err(fault),
         }
     }
@@ -246,14 +248,14 @@ pub(super) async fn write_pending(
 ) -> Result<(), Fault> {
     let found = in_parallel(all.to_vec(), |some| write_some(link.clone(), some)).await?.concat();
     refused.extend_from_slice(&found);
-    found.into_iter().next().map_or(Ok(()), |(_, why)| Err(Fault::Transient(why)))
+    found.into_iter().next().map_or(Ok(()), |(_, why)| Err(Fault::transient(why)))
 }
 
 async fn write_some(link: Arc<Link>, all: Vec<Resumed>) -> Result<Aborted, Fault> {
     let mut refused = Aborted::new();
     for Resumed { known, stored } in all {
         match pending::write(link.clone(), vec![(stored.clone(), known.offsets)]).await {
-            Err(Fault::Lasting(why)) => refused.push((stored.name, why)),
+            Err(fault) if fault.is_lasting() => refused.push((stored.name, fault.to_string())),
             outcome => outcome?,
         }
     }

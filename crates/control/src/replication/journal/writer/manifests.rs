@@ -41,7 +41,7 @@ impl Writer {
         // After a failure no lane waits for it.
         let unread =
             timeout(if has_failed { Duration::MAX } else { PATIENCE }, Box::pin(self.pass(&mut draft))).await;
-        let unread = unread.map_err(|_| Fault::Lasting(format!("it is more than {PATIENCE:?} behind")))??;
+        let unread = unread.map_err(|_| Fault::lasting(format!("it is more than {PATIENCE:?} behind")))??;
         // After the pass, so that no marker is newer than the list.
         let (new, commits) = link.commits_after(self.commits);
         self.unread = unread
@@ -133,7 +133,7 @@ fn stage(link: &Link, log: &TopicPartition) -> Option<Stage> {
     let stored = link.log(log).places(link.target.id).map_or(Stage::Absent, Places::stage);
     match link.partitions().get(log) {
         _ if !is_wanted => None,
-        Some(partition) if matches!(partition.fault, Some(Fault::Lasting(_))) => None,
+        Some(partition) if partition.fault.as_ref().is_some_and(Fault::is_lasting) => None,
         Some(partition) if partition.is_replayed => Some(Stage::Following),
         _ => Some(stored),
     }

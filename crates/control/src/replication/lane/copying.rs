@@ -1,0 +1,78 @@
+//! A partition in a lane: how far its copy is, and what the survey has checked for it.
+
+use super::roster::Kind;
+use crate::replication::link::Link;
+use pointsman_core::{
+    Now, TopicPartition,
+    log::{
+        self, OPEN, Span,
+        copy::{Cursor, Fetched, Packing},
+        standby::Policy,
+    },
+};
+use pointsman_wire::BatchHeader;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// A partition in a lane.
+pub(in crate::replication) struct Copying {
+    /// What is left of the span that is being copied.
+    pub(in crate::replication) rest: Span,
+    pub(in crate::replication) cursor: Cursor,
+    pub(in crate::replication) packing: Packing,
+    /// Of its topic on both clusters. Requests name it by name.
+    pub(in crate::replication) ids: [Uuid; 2],
+    pub(in crate::replication) checked: Checked,
+    /// The source offset at which its first copy may have ended.
+    pub(in crate::replication) history_end: i64,
+    /// The lag at which its copy has to begin anew.
+    pub(in crate::replication) longest_lag: Option<Duration>,
+    /// The records before this offset may be so old that compaction has removed tombstones among them.
+    pub(in crate::replication) old_end: i64,
+    pub(in crate::replication) active_at: Now,
+    pub(in crate::replication) idle_after: Duration,
+    /// Answers may wait for it.
+    pub(in crate::replication) is_synchronous: bool,
+}
+
+/// What the survey has relied on. When one of these changes, it checks the copy again.
+pub(in crate::replication) struct Checked {
+    /// The leader epoch on the active cluster. In a later one it may have other records at copied offsets.
+    pub(in crate::replication) epoch: i32,
+    /// The standby's first offset.
+    pub(in crate::replication) start: i64,
+    pub(in crate::replication) policy: Policy,
+    pub(in crate::replication) at: Now,
+}
+
+impl Checked {
+    pub(super) fn holds(&self, link: &Link, key @ (topic, _): &TopicPartition, log: &log::Log) -> bool {
+        link.source.leader_epoch(key) <= self.epoch
+            && link.policies().get(topic).is_none_or(|policy| *policy == self.policy)
+            && !link.has_lost_start(key, log, self.start)
+    }
+}
+
+impl Copying {
+    /// The leader epoch of a fetch, if the copy was not checked in it.
+    pub(super) fn unchecked_epoch(&self, fetched: &Fetched) -> Option<i32> {
+        // Batches of a checked epoch lie before anything that an election has replaced.
+        Some(BatchHeader::parse(&fetched.records)?.partition_leader_epoch)
+            .filter(|epoch| self.rest.end == OPEN && *epoch > self.checked.epoch)
+    }
+
+    /// Releases the answers that wait for what is copied.
+    pub(super) fn mark(&self, link: &Link, log: &TopicPartition) {
+        if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| self.is_synchronous) {
+            marks.set(&(log.clone(), self.ids[0]), self.rest.first, true);
+        }
+    }
+
+    pub(super) fn kind(&self, link: &Link, topic: &str) -> Kind {
+        Kind { is_synchronous: self.is_synchronous, is_transactional: link.is_transactional(topic) }
+    }
+
+    pub(super) fn is_overtaken(&self, fetched: &Fetched) -> bool {
+        self.rest.real < self.old_end && fetched.has_hole(&(self.rest.real..self.old_end))
+    }
+}
