@@ -256,7 +256,7 @@ pub(super) const UNPROTECTED: Kind = Kind {
     check: "copy",
     severity: Blocker,
     consequence: "After a failover they wait for their cluster, or with unclean_failover can lack records.",
-    remedy: "Repair what pointsman replication names for them, or add them to copy.exclude.",
+    remedy: "Repair what pointsman replication names for them, or add them to copy.exclude, which leaves their records without a copy.",
 };
 pub(super) const UNAVAILABLE: Kind = Kind {
     check: "brokers",
@@ -292,13 +292,13 @@ pub(super) const LAG: Kind = Kind {
     check: "lag",
     severity: Blocker,
     consequence: "These records are unreadable during an outage, and lost with their cluster.",
-    remedy: "Check the standby, the network to it, copy.rate and open transactions, or raise readiness.max_lag.",
+    remedy: "Check the standby, the network to it, copy.rate and open transactions. Raising readiness.max_lag accepts the loss of more records.",
 };
 pub(super) const EXTERNAL_LAG: Kind = Kind {
     check: "lag",
     severity: Blocker,
     consequence: "A failover loses these records.",
-    remedy: "Start or speed up the program that replicates, or raise readiness.max_lag.",
+    remedy: "Start or speed up the program that replicates. Raising readiness.max_lag accepts the loss of more records.",
 };
 pub(super) const COMMITS: Kind = Kind {
     check: "commits",
@@ -334,7 +334,7 @@ pub(super) const JOURNAL: Kind = Kind {
     check: "state",
     severity: Warning,
     consequence: "A failover aborts open transactions, and can show a part of a committed one.",
-    remedy: "Give Pointsman's user Create, Read and Write on the topics __pointsman-*, or set copy.journal to false.",
+    remedy: "Give Pointsman's user Create, Read and Write on the topics __pointsman-*. Or set copy.journal to false, which accepts that, and during a failover gives up the acknowledged records in the journal.",
 };
 pub(super) const STATE_COPY: Kind = Kind {
     check: "state",
@@ -359,6 +359,18 @@ pub(super) const CUT_OFF: Kind = Kind {
     severity: Blocker,
     consequence: "Clients of these instances are not served after a failover.",
     remedy: "Check the network and the credentials of these instances.",
+};
+pub(super) const FOUND_CUT_OFF: Kind = Kind {
+    check: "fleet",
+    severity: Blocker,
+    consequence: "The other instances do their work, and their clients may have to use those. The fleet can lose fewer instances.",
+    remedy: "Repair the network, DNS or credentials from these instances to that cluster; pointsman status there says why probes fail.",
+};
+pub(super) const UNSEEN: Kind = Kind {
+    check: "round",
+    severity: Unknown,
+    consequence: "A fault may be unnoticed.",
+    remedy: "Run pointsman readiness on an instance that is not cut off.",
 };
 pub(super) const AWAITED: Kind = Kind {
     check: "fleet",

@@ -1,6 +1,6 @@
 //! Whether a failover could be decided and stored: etcd, and the instances of a fleet.
 
-use super::kinds::{AWAITED, CUT_OFF, DIFFERING, FAILED, NO_ETCD, WEAK_ETCD};
+use super::kinds::{AWAITED, CUT_OFF, DIFFERING, FAILED, FOUND_CUT_OFF, NO_ETCD, WEAK_ETCD};
 use crate::state::EtcdReport;
 use pointsman_core::{
     cluster::health::Standing,
@@ -24,6 +24,12 @@ pub(crate) async fn run(etcd: Box<EtcdConfig>) -> Vec<Finding> {
     Vec::from_iter(kind.naming(None, &what, faults))
 }
 
+/// The instances that the leader has found cut off from a cluster.
+pub(super) fn cut_off(fleet: &FleetStatus, cluster: &Arc<str>) -> Option<Finding> {
+    let what = format!("instances are cut off from {cluster}, which others reach");
+    FOUND_CUT_OFF.naming(cluster, &what, fleet.cut_off_from(cluster))
+}
+
 pub(super) fn of_fleet(fleet: &FleetStatus, standby: &Arc<str>) -> Vec<Finding> {
     let awaited = fleet.failsafe.iter().flat_map(|of| &of.awaited);
     if let Some(finding) = AWAITED.naming(None, "the fleet waits for former instances", awaited) {
@@ -33,7 +39,8 @@ pub(super) fn of_fleet(fleet: &FleetStatus, standby: &Arc<str>) -> Vec<Finding> 
         let why = fleet.problem.as_deref().unwrap_or("etcd has not named one in time");
         return vec![NO_ETCD.found(None, &format!("instance {} knows no leader: {why}", fleet.instance))];
     }
-    let others = fleet.instances.iter().filter(|of| of.name != fleet.instance);
+    let others =
+        fleet.instances.iter().filter(|of| of.name != fleet.instance && !of.cut_off_from.contains(standby));
     let cut_off = others.filter(|of| of.clusters.get(standby) != Some(&Standing::Quorum));
     let differing = fleet.instances.iter().filter(|of| !of.differs.is_empty());
     let found = [

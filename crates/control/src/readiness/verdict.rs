@@ -5,7 +5,7 @@ use super::{
     coverage::never_copied,
     kinds::{
         BAD_CERTIFICATE, CREDENTIALS, HASTY, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE,
-        PANIC, PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED,
+        PANIC, PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED, UNSEEN,
     },
     schedule::{self, Round},
     store,
@@ -76,9 +76,10 @@ impl Evidence {
 
 impl Judged<'_> {
     fn readiness(&self) -> ChainReadiness {
-        let target = self
-            .standbys()
-            .min_by_key(|of| (!of.quorum, of.quorum && self.sync_of(&of.name).is_some_and(|of| !of.in_sync)));
+        let target = self.standbys().min_by_key(|standby| {
+            let is_up = self.is_up(standby);
+            (!is_up, is_up && self.sync_of(&standby.name).is_some_and(|of| !of.in_sync))
+        });
         let mut findings = match target {
             Some(target) => self.findings(target),
             None => vec![NO_STANDBY.found(None, "the chain has only one cluster")],
@@ -105,6 +106,15 @@ impl Judged<'_> {
         self.status.clusters.iter().find(|of| *of.name == *name)
     }
 
+    /// Whether this instance misses a cluster that others reach.
+    fn is_cut_off(&self, cluster: &Arc<str>) -> bool {
+        self.status.fleet.as_ref().is_some_and(|fleet| fleet.is_cut_off(cluster))
+    }
+
+    fn is_up(&self, cluster: &ClusterStatus) -> bool {
+        cluster.quorum || self.is_cut_off(&cluster.name)
+    }
+
     fn standbys(&self) -> impl Iterator<Item = &ClusterStatus> {
         let ChainStatus { chain, active, .. } = self.chain;
         let others = chain.iter().filter(move |name| chain.len() > 1 && Some(*name) != active.as_ref());
@@ -121,7 +131,18 @@ impl Judged<'_> {
 
     fn findings(&self, target: &ClusterStatus) -> Vec<Finding> {
         let Evidence { now, config, .. } = *self.all;
-        let mut found = schedule::findings(self.own.round.as_ref(), "the clusters", now, config.interval);
+        let mut found = Vec::new();
+        if let Some(fleet) = &self.status.fleet {
+            found.extend(self.chain.chain.iter().filter_map(|cluster| store::cut_off(fleet, cluster)));
+        }
+        // Its rounds and measurements would blame the clusters for its own network.
+        let is_blind = self.is_cut_off(&target.name)
+            || self.chain.active.as_ref().is_some_and(|active| self.is_cut_off(active));
+        if is_blind {
+            found.push(UNSEEN.found(None, "this instance is cut off, so it cannot compare the clusters"));
+        } else {
+            found.extend(schedule::findings(self.own.round.as_ref(), "the clusters", now, config.interval));
+        }
         if self.all.has_etcd {
             found.extend(schedule::findings(self.all.etcd.as_ref(), "etcd", now, config.interval));
         }
@@ -137,9 +158,15 @@ impl Judged<'_> {
             super::kinds::DIRECT
                 .found(self.chain.active.as_ref(), &format!("clients bypass Pointsman: {direct}"))
         }));
-        found.extend(self.standbys().flat_map(|standby| self.of_standby(standby)));
+        for standby in self.standbys() {
+            if is_blind || self.is_cut_off(&standby.name) {
+                found.extend(self.of_protection(&standby.name));
+            } else {
+                found.extend(self.of_standby(standby));
+            }
+        }
         found.extend(self.status.certificates.iter().filter_map(|of| self.of_certificate(of)));
-        found.extend(self.tables().into_iter().chain(self.stale_offsets()));
+        found.extend(self.tables().into_iter().chain(self.stale_offsets().filter(|_| !is_blind)));
         // A failover goes to one standby, so the others cannot block it.
         for other in self.standbys().filter(|of| of.name != target.name) {
             let own = found.iter_mut().filter(|of| of.cluster.as_ref() == Some(&other.name));
@@ -172,14 +199,7 @@ impl Judged<'_> {
         found.extend(
             standby.unavailable.iter().map(|some| UNAVAILABLE.found(name, &format!("{name} has {some}"))),
         );
-        let synchronous = self.chain.one_log.iter().flat_map(|logs| &logs.synchronous);
-        found.extend(UNPROTECTED.naming(
-            name,
-            "topics are not in sync",
-            synchronous.flat_map(|chain| &chain.unprotected_topics),
-        ));
-        let reason = self.sync_of(name).and_then(|of| of.reason.as_ref());
-        found.extend(reason.map(|why| NOT_IN_SYNC.found(name, &format!("{name} is not in sync: {why}"))));
+        found.extend(self.of_protection(name));
         if self.own.replication == Replication::Asynchronous {
             found.extend(copy::of_copier(
                 self.copy_on(name),
@@ -188,6 +208,20 @@ impl Judged<'_> {
                 self.own.watched,
             ));
         }
+        found
+    }
+
+    /// What the leader has decided about a synchronous standby.
+    fn of_protection(&self, name: &Arc<str>) -> Vec<Finding> {
+        let mut found = Vec::new();
+        let synchronous = self.chain.one_log.iter().flat_map(|logs| &logs.synchronous);
+        found.extend(UNPROTECTED.naming(
+            name,
+            "topics are not in sync",
+            synchronous.flat_map(|chain| &chain.unprotected_topics),
+        ));
+        let reason = self.sync_of(name).and_then(|of| of.reason.as_ref());
+        found.extend(reason.map(|why| NOT_IN_SYNC.found(name, &format!("{name} is not in sync: {why}"))));
         found
     }
 
@@ -226,7 +260,7 @@ impl Judged<'_> {
 
     fn outcome(&self, target: Option<&ClusterStatus>, verdict: Verdict) -> String {
         let Some(from) = &self.chain.active else { return "No cluster serves the whole chain now.".into() };
-        let Some(to) = target.filter(|of| of.quorum).map(|of| &of.name) else {
+        let Some(to) = target.filter(|of| self.is_up(of)).map(|of| &of.name) else {
             return format!("If {from} dies now, no cluster takes over, and clients wait.");
         };
         match verdict {
