@@ -4,7 +4,10 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     context::Context,
-    effects::{Effect, Effects},
+    effects::{Call, Effect, Effects},
+    moves::MoveCall,
+    one_log::LogsCall,
+    slots::SlotCall,
 };
 use pointsman_core::{
     Now,
@@ -16,21 +19,91 @@ use pointsman_core::{
     },
     limits::MANY_PARTITIONS,
 };
+use std::sync::Arc;
+
+/// The chain's machine before a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct BeforeStep {
+    /// It waited for produces in flight.
+    pub(super) was_unsettled: bool,
+    pub(super) was_forming: bool,
+    pub(super) held_transactions: bool,
+}
+
+/// Calls that step the machine of a chain, or follow its actions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum ChainCall {
+    StepStandings,
+    StepStanding(Arc<str>),
+    /// Of the fleet, on this cluster.
+    CountVotes(Arc<str>),
+    CheckDrain(Now),
+    StepTimer(Now),
+    ConfigureMachines,
+    CarryOut(Action),
+    EndStep(BeforeStep, Now),
+    /// Follows [`Effect::Save`], whose ticket is that of the fence.
+    KeepTicketAndAwaitFence(u64),
+    SaveActivation,
+    BeginDrain(Now),
+    ExpectGroups(Now),
+}
+
+impl From<ChainCall> for Call {
+    fn from(call: ChainCall) -> Self {
+        Self::Chain(call)
+    }
+}
+
+impl ChainCall {
+    pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::StepStandings => return chain.step_standings(cx),
+            Self::StepStanding(cluster) => return chain.step_standing(cx, cluster),
+            Self::CountVotes(cluster) => return chain.count_votes_on(cx, cluster),
+            Self::CheckDrain(now) => chain.check_drain(cx, now),
+            Self::StepTimer(now) => return chain.step_timer(cx, now),
+            Self::ConfigureMachines => return chain.configure_machines(cx),
+            Self::CarryOut(action) => return chain.carry_out(cx, action),
+            Self::EndStep(before, now) => return chain.end_step(cx, before, now),
+            Self::KeepTicketAndAwaitFence(generation) => {
+                chain.fence_ticket = Some(cx.decisions.writer.ticket());
+                chain.await_fence(cx, generation);
+            }
+            Self::SaveActivation => {
+                chain.list_active_topics(cx);
+                return chain.save_step();
+            }
+            Self::BeginDrain(now) => {
+                chain.begin_drain(cx);
+                if !chain.machine.trailing() {
+                    chain.handover.expect_groups(now);
+                }
+            }
+            Self::ExpectGroups(now) => chain.handover.expect_groups(now),
+        }
+        Effects::NONE
+    }
+}
 
 impl Chain {
     /// What a chain does in each round of the loop.
     pub(super) fn round(&mut self, cx: &Context<'_>, now: Now) -> Effects {
         self.set_time(now);
         self.end_replication(cx, now)
-            .then(Self::step_standings)
-            .then(move |chain, cx| chain.check_drain(cx, now))
-            .then(move |chain, cx| match chain.machine.deadline() {
-                Some(due) if due <= now => chain.step(cx, Input::Timer),
-                _ => Effects::NONE,
-            })
-            .then(Self::advance_move)
-            .then(move |chain, cx| chain.check_logs(cx, now))
-            .then(move |chain, _| chain.step_slot_timers(now))
+            .then(ChainCall::StepStandings)
+            .then(ChainCall::CheckDrain(now))
+            .then(ChainCall::StepTimer(now))
+            .then(MoveCall::Advance)
+            .then(LogsCall::Check(now))
+            .then(SlotCall::StepTimers(now))
+    }
+
+    fn step_timer(&mut self, cx: &Context<'_>, now: Now) -> Effects {
+        match self.machine.deadline() {
+            Some(due) if due <= now => self.step(cx, Input::Timer),
+            _ => Effects::NONE,
+        }
     }
 
     /// Steps the machine of a chain for each cluster whose standing has changed.
@@ -42,13 +115,15 @@ impl Chain {
         if self.slot_count() > 0 {
             return self.step_slot_standings();
         }
-        Effects::NONE.then_each(self.clusters.clone(), |chain, cx, name| {
-            let Some(verdict) = cx.monitor(&name).and_then(|cluster| chain.new_standing(cluster)) else {
-                return Effects::NONE;
-            };
-            let (standing, trouble) = (verdict.standing, verdict.trouble);
-            chain.step(cx, Input::Standing { cluster: name, standing, trouble })
-        })
+        Effects::NONE.then_each(self.clusters.iter().cloned().map(ChainCall::StepStanding))
+    }
+
+    fn step_standing(&mut self, cx: &Context<'_>, name: Arc<str>) -> Effects {
+        let Some(verdict) = cx.monitor(&name).and_then(|cluster| self.new_standing(cluster)) else {
+            return Effects::NONE;
+        };
+        let (standing, trouble) = (verdict.standing, verdict.trouble);
+        self.step(cx, Input::Standing { cluster: name, standing, trouble })
     }
 
     /// Gives the machine of a chain the standings that the fleet agrees on.
@@ -56,18 +131,20 @@ impl Chain {
         if self.slot_count() > 0 {
             return self.step_slot_standings();
         }
-        Effects::NONE.then_each(self.clusters.clone(), |chain, cx, name| {
-            let (Some(fleet), Some(cluster)) = (cx.fleet, cx.monitor(&name)) else { return Effects::NONE };
-            let (own, before) = (cluster.health.verdict(), chain.machine.standing(&name));
-            let standing = fleet.member.standing(&name, own.standing, before);
-            if cx.follows() {
-                chain.machine.observe(name, standing, cx.now());
-            } else if standing != before {
-                let trouble = own.trouble.filter(|_| own.standing == standing);
-                return chain.step(cx, Input::Standing { cluster: name, standing, trouble });
-            }
-            Effects::NONE
-        })
+        Effects::NONE.then_each(self.clusters.iter().cloned().map(ChainCall::CountVotes))
+    }
+
+    fn count_votes_on(&mut self, cx: &Context<'_>, name: Arc<str>) -> Effects {
+        let (Some(fleet), Some(cluster)) = (cx.fleet, cx.monitor(&name)) else { return Effects::NONE };
+        let (own, before) = (cluster.health.verdict(), self.machine.standing(&name));
+        let standing = fleet.member.standing(&name, own.standing, before);
+        if cx.follows() {
+            self.machine.observe(name, standing, cx.now());
+        } else if standing != before {
+            let trouble = own.trouble.filter(|_| own.standing == standing);
+            return self.step(cx, Input::Standing { cluster: name, standing, trouble });
+        }
+        Effects::NONE
     }
 
     pub(super) fn step(&mut self, cx: &Context<'_>, input: Input) -> Effects {
@@ -87,7 +164,7 @@ impl Chain {
     fn configure_machines(&mut self, cx: &Context<'_>) -> Effects {
         let (clusters, rules) = (self.clusters.clone(), self.rules.clone());
         self.step_with(cx, |machine, moment| machine.configure(clusters, rules, moment))
-            .then(|chain, _| chain.configure_slots())
+            .then(SlotCall::ConfigureAll)
     }
 
     /// Takes a new configuration of its virtual cluster. `chains`: those that it names.
@@ -111,7 +188,7 @@ impl Chain {
         }
         // A follower of a fleet takes no steps.
         self.machine.set_rules(clusters, self.rules.clone());
-        self.configure_machines(cx).then(Self::step_standings).then(Self::note_term)
+        self.configure_machines(cx).then(ChainCall::StepStandings).then(LogsCall::NoteTerm)
     }
 
     /// This instance begins to lead its fleet.
@@ -122,9 +199,7 @@ impl Chain {
             self.begin_fence(cx, now);
         }
         // A reload may have removed the active cluster while this instance followed.
-        Effects::of([Effect::Refresh(now)])
-            .then(Self::configure_machines)
-            .then(|chain, cx| chain.poll_planned(cx))
+        Effects::of([Effect::Refresh(now)]).then(ChainCall::ConfigureMachines).then(MoveCall::PollPlanned)
     }
 
     /// Steps the machine of a chain and carries out its actions.
@@ -145,22 +220,25 @@ impl Chain {
         self.note_unready(cx.clusters, can_store, cx.now());
         let rescue = self.rescue(cx);
         self.machine.set_rescue(rescue);
-        let before = (self.machine.is_forming(), self.machine.holds_transactions());
+        let before = BeforeStep {
+            was_unsettled,
+            was_forming: self.machine.is_forming(),
+            held_transactions: self.machine.holds_transactions(),
+        };
         let members = cx.clusters.iter().filter(|c| self.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);
         let now = cx.now();
         let mut generation = cx.decisions.generation;
         let actions = step(&mut self.machine, &mut Moment { now, generation: &mut generation, max_epoch });
         Effects::of([Effect::Count(generation)])
-            .then_each(actions, Self::carry_out)
-            .then(move |chain, cx| chain.end_step(cx, was_unsettled, before, now))
+            .then_each(actions.into_iter().map(ChainCall::CarryOut))
+            .then(ChainCall::EndStep(before, now))
     }
 
-    /// `before`: whether the machine formed groups before the step, and whether it held transactions.
-    fn end_step(&mut self, cx: &Context<'_>, was_unsettled: bool, before: (bool, bool), now: Now) -> Effects {
+    fn end_step(&mut self, cx: &Context<'_>, before: BeforeStep, now: Now) -> Effects {
         if self.machine.settling().is_some() {
             self.stop_waiting(cx, now);
-        } else if was_unsettled {
+        } else if before.was_unsettled {
             tracing::warn!(
                 virtual_cluster = self.id.name(),
                 "produces are still in flight, and the switch goes on; clients will retry them"
@@ -169,7 +247,9 @@ impl Chain {
         if cx.fleet.is_some() {
             let machine = &mut self.machine;
             machine.hold_fence();
-            if (machine.is_forming(), machine.holds_transactions()) != before {
+            if machine.is_forming() != before.was_forming
+                || machine.holds_transactions() != before.held_transactions
+            {
                 // The others have to hold transactions back too.
                 return Effects::of([Effect::Save]);
             }
@@ -205,36 +285,25 @@ impl Chain {
                 }
                 self.begin_fence(cx, now);
                 self.prepare_drain(cx);
-                Effects::of([Effect::Publish(generation), Effect::Save]).then(move |chain, cx| {
-                    chain.fence_ticket = Some(cx.decisions.writer.ticket());
-                    chain.await_fence(cx, generation);
-                })
+                Effects::of([Effect::Publish(generation), Effect::Save])
+                    .then(ChainCall::KeepTicketAndAwaitFence(generation))
             }
             Action::Activate { generation, cluster, epoch_base } => {
                 self.accept_replay(&cluster);
                 self.set_switch_point(cx, &cluster, generation, epoch_base);
                 self.switch_logs(cx)
                     .and([Effect::Publish(generation), Effect::Refresh(now)])
-                    .then(|chain, cx| {
-                        chain.list_active_topics(cx);
-                        chain.save_step()
-                    })
-                    .then(move |chain, cx| {
-                        chain.begin_drain(cx);
-                        if !chain.machine.trailing() {
-                            chain.handover.expect_groups(now);
-                        }
-                    })
+                    .then_each([ChainCall::SaveActivation, ChainCall::BeginDrain(now)])
             }
             Action::Close { generation } | Action::Announce { generation } => {
                 Effects::of([Effect::Publish(generation)])
             }
             Action::FenceConsumers { generation } => Effects::of([Effect::Publish(generation), Effect::Save])
-                .then(move |chain, cx| chain.await_fence(cx, generation)),
+                .then(MoveCall::AwaitFence(generation)),
             Action::MoveConsumers { generation, epoch_base } => {
                 self.handover.consumers_moved(epoch_base);
                 Effects::of([Effect::Publish(generation)])
-                    .then(move |chain, _| chain.handover.expect_groups(now))
+                    .then(ChainCall::ExpectGroups(now))
                     .and([Effect::Refresh(now), Effect::Save])
             }
             Action::Drained(drained) => {

@@ -64,6 +64,7 @@ pub(crate) struct Chain {
     pub(super) reverted_for: Option<String>,
     /// The write of the last fence.
     pub(super) fence_ticket: Option<Ticket>,
+    pub(super) replies: super::effects::Replies,
     /// The standing of each cluster that the machine knows.
     standings: HashMap<Arc<str>, Standing>,
     /// Newest first.
@@ -149,6 +150,7 @@ impl Chain {
             order: None,
             reverted_for: None,
             fence_ticket: None,
+            replies: Default::default(),
             standings: HashMap::new(),
             switches: state.map(|s| s.switches.iter().rev().cloned().collect()).unwrap_or_default(),
             switches_total: state.map_or(0, |s| s.switches_total),

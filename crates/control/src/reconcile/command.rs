@@ -4,6 +4,7 @@ use super::{
     chain::Chain,
     context::{Context, Local},
     effects::{Effect, Effects},
+    moves::MoveCall,
     virtual_cluster::VirtualCluster,
 };
 use crate::{
@@ -66,7 +67,7 @@ impl Chain {
             return (Err(refusal), effects);
         }
         // A command that moves nothing may have changed the state all the same.
-        let effects = effects.then(Self::check_transactions).and([Effect::Save]);
+        let effects = effects.then(MoveCall::CheckTransactions).and([Effect::Save]);
         (Ok(Accepted { from, warnings, gives_up_waiting: false }), effects)
     }
 

@@ -3,8 +3,16 @@
 //! A handler changes its chain and returns [`Effects`]. None of them has happened when it returns, and a snapshot or a stored state has the
 //! chain as it is when that effect is applied. So whatever must follow an effect belongs in [`Effects::then`].
 
-use super::{chain::Chain, context::Context};
+use super::{
+    actions::ChainCall,
+    chain::Chain,
+    context::Context,
+    moves::MoveCall,
+    one_log::{LogsCall, MeasureCall, copiers::CopierCall, synchronous::SyncCall},
+    slots::SlotCall,
+};
 use pointsman_core::Now;
+use tokio::sync::oneshot;
 
 /// A change outside of the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,16 +37,52 @@ pub(super) enum Effect {
     ExchangeLogs,
 }
 
-/// Effects and further handlers, in their order. The effects of such a handler come before the next item.
-#[must_use]
-pub(super) struct Effects(Vec<Item>);
-
-pub(super) enum Item {
-    Effect(Effect),
-    Then(Handler),
+/// A further handler of the chain, with its arguments. Each subject has its enum and its `match` beside its handlers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Call {
+    Chain(ChainCall),
+    Slot(SlotCall),
+    Move(MoveCall),
+    Logs(LogsCall),
+    Measure(MeasureCall),
+    Sync(SyncCall),
+    Copier(CopierCall),
 }
 
-type Handler = Box<dyn FnOnce(&mut Chain, &Context<'_>) -> Effects>;
+/// Effects and calls, in their order. The effects of a call come before the next item.
+#[must_use]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Effects(Vec<Item>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Item {
+    Effect(Effect),
+    Then(Call),
+}
+
+/// Reply channels that a chain keeps from a handler to the call that takes them. Both are `None` between events.
+#[derive(Default)]
+pub(super) struct Replies {
+    /// For [`SyncCall::ConfirmVote`].
+    pub(super) vote: Option<oneshot::Sender<u64>>,
+    /// For [`CopierCall::AcceptChange`] or [`CopierCall::RefuseChange`].
+    pub(super) change: Option<oneshot::Sender<()>>,
+}
+
+impl Call {
+    pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        tracing::trace!(virtual_cluster = chain.id.name(), call = ?self, "next call");
+        match self {
+            Self::Chain(call) => call.run(chain, cx),
+            Self::Slot(call) => call.run(chain, cx),
+            Self::Move(call) => call.run(chain, cx),
+            Self::Logs(call) => call.run(chain, cx),
+            Self::Measure(call) => call.run(chain, cx),
+            Self::Sync(call) => call.run(chain, cx),
+            Self::Copier(call) => call.run(chain, cx),
+        }
+    }
+}
 
 impl Effects {
     pub(super) const NONE: Self = Self(Vec::new());
@@ -57,21 +101,15 @@ impl Effects {
     }
 
     /// Continues when all earlier effects are applied, with a context that shows them. No other event comes between.
-    pub(super) fn then<R: Into<Self>>(
-        mut self,
-        handler: impl FnOnce(&mut Chain, &Context<'_>) -> R + 'static,
-    ) -> Self {
-        self.0.push(Item::Then(Box::new(|chain, cx| handler(chain, cx).into())));
+    pub(super) fn then(mut self, call: impl Into<Call>) -> Self {
+        self.0.push(Item::Then(call.into()));
         self
     }
 
-    /// One [`then`](Self::then) for each value.
-    pub(super) fn then_each<T: 'static>(
-        self,
-        values: impl IntoIterator<Item = T>,
-        handler: impl Fn(&mut Chain, &Context<'_>, T) -> Self + Copy + 'static,
-    ) -> Self {
-        values.into_iter().fold(self, |all, value| all.then(move |chain, cx| handler(chain, cx, value)))
+    /// One [`then`](Self::then) for each call.
+    pub(super) fn then_each(mut self, calls: impl IntoIterator<Item = impl Into<Call>>) -> Self {
+        self.0.extend(calls.into_iter().map(|call| Item::Then(call.into())));
+        self
     }
 }
 

@@ -4,7 +4,8 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     context::{Context, Local},
-    effects::{Effect, Effects},
+    effects::{Call, Effect, Effects},
+    moves::MoveCall,
     passthrough::{broker_of, standing_of},
 };
 use crate::clock::Clock;
@@ -16,12 +17,47 @@ use pointsman_core::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
+/// Calls that step the machines of slots.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum SlotCall {
+    StepStanding { slot: usize, cluster: Arc<str> },
+    AllFenced(u64),
+    Fenced { slot: usize, generation: u64 },
+    StepTimers(Now),
+    StepTimer { slot: usize, now: Now },
+    ConfigureAll,
+    Configure(usize),
+    CarryOut { slot: usize, action: Action },
+}
+
+impl From<SlotCall> for Call {
+    fn from(call: SlotCall) -> Self {
+        Self::Slot(call)
+    }
+}
+
+impl SlotCall {
+    pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::StepStanding { slot, cluster } => chain.step_slot_standing(cx, slot, &cluster),
+            Self::AllFenced(generation) => chain.for_each_slot(|slot| Self::Fenced { slot, generation }),
+            Self::Fenced { slot, generation } => chain
+                .step_slot(cx, slot, |machine, moment| machine.step(Input::Fenced { generation }, moment)),
+            Self::StepTimers(now) => chain.for_each_slot(|slot| Self::StepTimer { slot, now }),
+            Self::StepTimer { slot, now } => chain.step_slot_timer(cx, slot, now),
+            Self::ConfigureAll => chain.configure_slots(),
+            Self::Configure(slot) => chain.configure_slot(cx, slot),
+            Self::CarryOut { slot, action } => chain.carry_out_slot(cx, slot, action),
+        }
+    }
+}
+
 impl Chain {
     /// Steps the machine of each slot for each cluster whose standing has changed for it. In a fleet the votes of all instances count.
     pub(super) fn step_slot_standings(&self) -> Effects {
         let slots = self.slot_count();
         let all = self.clusters.iter().flat_map(|name| (0..slots).map(move |slot| (slot, name.clone())));
-        Effects::NONE.then_each(all, |chain, cx, (slot, name)| chain.step_slot_standing(cx, slot, &name))
+        Effects::NONE.then_each(all.map(|(slot, cluster)| SlotCall::StepStanding { slot, cluster }))
     }
 
     fn step_slot_standing(&mut self, cx: &Context<'_>, slot: usize, name: &Arc<str>) -> Effects {
@@ -44,37 +80,35 @@ impl Chain {
         let Some(fleet) = cx.fleet else { return Effects::NONE };
         let fences = self.slot_machines().filter_map(Machine::fence);
         let passed = fences.filter(|fence| fleet.member.has_passed(*fence));
-        Effects::NONE.then_each(passed, |chain, _, generation| chain.on_slots_fenced(generation))
+        Effects::NONE.then_each(passed.map(SlotCall::AllFenced))
     }
 
-    pub(super) fn on_slots_fenced(&self, generation: u64) -> Effects {
-        Effects::NONE.then_each(0..self.slot_count(), move |chain, cx, slot| {
-            chain.step_slot(cx, slot, |machine, moment| machine.step(Input::Fenced { generation }, moment))
-        })
+    fn for_each_slot(&self, call: impl Fn(usize) -> SlotCall) -> Effects {
+        Effects::NONE.then_each((0..self.slot_count()).map(call))
     }
 
-    pub(super) fn step_slot_timers(&self, now: Now) -> Effects {
-        Effects::NONE.then_each(0..self.slot_count(), move |chain, cx, slot| {
-            match chain.passthrough.as_ref().and_then(|p| p.slots[slot].machine.deadline()) {
-                Some(due) if due <= now => {
-                    chain.step_slot(cx, slot, |machine, moment| machine.step(Input::Timer, moment))
-                }
-                _ => Effects::NONE,
+    fn step_slot_timer(&mut self, cx: &Context<'_>, slot: usize, now: Now) -> Effects {
+        match self.passthrough.as_ref().and_then(|p| p.slots[slot].machine.deadline()) {
+            Some(due) if due <= now => {
+                self.step_slot(cx, slot, |machine, moment| machine.step(Input::Timer, moment))
             }
-        })
+            _ => Effects::NONE,
+        }
     }
 
     /// Gives the slots the new configuration of their chain.
-    pub(super) fn configure_slots(&mut self) -> Effects {
+    fn configure_slots(&mut self) -> Effects {
         let (clusters, rules) = (self.clusters.clone(), self.rules.clone());
         // A follower of a fleet takes no steps.
         for slot in self.passthrough.iter_mut().flat_map(|passthrough| &mut passthrough.slots) {
             slot.machine.set_rules(clusters.clone(), rules.clone());
         }
-        Effects::NONE.then_each(0..self.slot_count(), |chain, cx, slot| {
-            let (clusters, rules) = (chain.clusters.clone(), chain.rules.clone());
-            chain.step_slot(cx, slot, |machine, moment| machine.configure(clusters, rules, moment))
-        })
+        self.for_each_slot(SlotCall::Configure)
+    }
+
+    fn configure_slot(&mut self, cx: &Context<'_>, slot: usize) -> Effects {
+        let (clusters, rules) = (self.clusters.clone(), self.rules.clone());
+        self.step_slot(cx, slot, |machine, moment| machine.configure(clusters, rules, moment))
     }
 
     /// Number of slots that have a machine of their own.
@@ -101,7 +135,7 @@ impl Chain {
             machine.hold_fence();
         }
         Effects::of([Effect::Count(generation)])
-            .then_each(actions, move |chain, cx, action| chain.carry_out_slot(cx, slot, action))
+            .then_each(actions.into_iter().map(|action| SlotCall::CarryOut { slot, action }))
     }
 
     fn carry_out_slot(&mut self, cx: &Context<'_>, slot: usize, action: Action) -> Effects {
@@ -111,7 +145,7 @@ impl Chain {
                     passthrough.slots[slot].fenced();
                 }
                 Effects::of([Effect::Publish(generation), Effect::Save])
-                    .then(move |chain, cx| chain.await_fence(cx, generation))
+                    .then(MoveCall::AwaitFence(generation))
             }
             Action::Activate { generation, .. } | Action::Close { generation } => {
                 Effects::of([Effect::Publish(generation)])

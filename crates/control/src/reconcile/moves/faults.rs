@@ -3,10 +3,13 @@
 //! Clients go on with the old logs if their cluster can serve, and otherwise wait. No move is cancelled once the store has been given its
 //! logs, because a restart might find them.
 
-use super::super::{
-    chain::Chain,
-    context::Context,
-    effects::{Effect, Effects},
+use super::{
+    super::{
+        chain::Chain,
+        context::Context,
+        effects::{Effect, Effects},
+    },
+    MoveCall,
 };
 use pointsman_core::cluster::health::Standing;
 use std::time::Duration;
@@ -69,7 +72,7 @@ impl Chain {
         logs.preparation = Default::default();
         (logs.fault, logs.switch_at, logs.retry_at) =
             (Some(why.clone()), now + RETRY, now + rules.hold.max(RETRY));
-        Effects::of([Effect::PublishNext]).then(|chain, cx| chain.revert_switch(cx, why))
+        Effects::of([Effect::PublishNext]).then(MoveCall::Revert(why))
     }
 
     /// Returns to the cluster on which the logs are open, if it can serve.

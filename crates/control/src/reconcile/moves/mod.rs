@@ -25,7 +25,7 @@ pub(super) mod topics;
 use super::{
     chain::Chain,
     context::Context,
-    effects::{Effect, Effects},
+    effects::{Call, Effect, Effects},
 };
 use pointsman_core::{
     Now,
@@ -36,16 +36,65 @@ use pointsman_core::{
     limits::SETTLE_WAIT,
 };
 
+/// Calls that carry out the move of a chain. Each number is a generation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum MoveCall {
+    Advance,
+    CheckOutage,
+    CheckFailback,
+    CheckPlaceholders,
+    CheckTransactions,
+    CheckSettled,
+    AdvanceInPlace,
+    BeginInPlace(Now),
+    AwaitAnswers,
+    PollPlanned,
+    AwaitFence(u64),
+    AwaitStore(u64),
+    End(u64, Now),
+    /// With the reason.
+    Revert(String),
+}
+
+impl From<MoveCall> for Call {
+    fn from(call: MoveCall) -> Self {
+        Self::Move(call)
+    }
+}
+
+impl MoveCall {
+    pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::Advance => return chain.advance_move(cx),
+            Self::CheckOutage => return chain.check_outage(cx),
+            Self::CheckFailback => return chain.check_failback(cx),
+            Self::CheckPlaceholders => return chain.check_placeholders(cx),
+            Self::CheckTransactions => return chain.check_transactions(cx),
+            Self::CheckSettled => return chain.check_settled(cx),
+            Self::AdvanceInPlace => return chain.advance_in_place(cx),
+            Self::BeginInPlace(now) => return chain.move_in_place(cx, now),
+            Self::AwaitAnswers => chain.await_answers(cx),
+            Self::PollPlanned => chain.poll_planned(cx),
+            Self::AwaitFence(generation) => chain.await_fence(cx, generation),
+            Self::AwaitStore(generation) => chain.await_store(cx, generation),
+            Self::End(generation, now) => chain.end_move(cx, generation, now),
+            Self::Revert(why) => return chain.revert_switch(cx, why),
+        }
+        Effects::NONE
+    }
+}
+
 impl Chain {
     /// Goes on with the move of a chain when all instances are ready for its next step.
-    pub(super) fn advance_move(&mut self, cx: &Context<'_>) -> Effects {
-        self.check_store_fault(cx)
-            .then(Self::check_outage)
-            .then(Self::check_failback)
-            .then(Self::check_placeholders)
-            .then(Self::check_transactions)
-            .then(Self::check_settled)
-            .then(Self::advance_in_place)
+    fn advance_move(&mut self, cx: &Context<'_>) -> Effects {
+        self.check_store_fault(cx).then_each([
+            MoveCall::CheckOutage,
+            MoveCall::CheckFailback,
+            MoveCall::CheckPlaceholders,
+            MoveCall::CheckTransactions,
+            MoveCall::CheckSettled,
+            MoveCall::AdvanceInPlace,
+        ])
     }
 
     fn check_settled(&mut self, cx: &Context<'_>) -> Effects {
@@ -70,7 +119,7 @@ impl Chain {
     pub(super) fn move_in_place(&mut self, cx: &Context<'_>, now: Now) -> Effects {
         let Some(logs) = &mut self.one_log else { return Effects::NONE };
         logs.moving = Some(Move::new(Kind::InPlace, Step::Hold, cx.decisions.generation + 1, now));
-        Effects::of([Effect::PublishNext]).then(Self::await_answers)
+        Effects::of([Effect::PublishNext]).then(MoveCall::AwaitAnswers)
     }
 
     pub(super) fn in_place(&self) -> Option<Move> {

@@ -1,11 +1,15 @@
 //! The last step of a move: its logs are stored and copied to the clusters before any client sees them.
 
-use super::super::{
-    chain::Chain,
-    chain_logs::{ChainLogs, SwitchedLogs},
-    context::Context,
-    effects::{Effect, Effects},
-    events::Event,
+use super::{
+    super::{
+        chain::Chain,
+        chain_logs::{ChainLogs, SwitchedLogs},
+        context::Context,
+        effects::{Effect, Effects},
+        events::Event,
+        one_log::LogsCall,
+    },
+    MoveCall,
 };
 use pointsman_core::{Now, failover::moves::Step, limits::LOGS_WAIT};
 use std::future::Future;
@@ -31,11 +35,11 @@ impl Chain {
             // The leader of a fleet publishes nothing before it is stored.
             return self.complete_step(cx, Step::Store, generation);
         }
-        Effects::of([Effect::Save]).then(move |chain, cx| chain.await_store(cx, generation))
+        Effects::of([Effect::Save]).then(MoveCall::AwaitStore(generation))
     }
 
     /// Reports when the store and the clusters have the newest state.
-    fn await_store(&self, cx: &Context<'_>, generation: u64) {
+    pub(super) fn await_store(&self, cx: &Context<'_>, generation: u64) {
         let (ticket, events) = (cx.decisions.writer.ticket(), cx.events.clone());
         let must_store = self.must_store(cx);
         let Self { id, one_log, .. } = self;
@@ -62,16 +66,16 @@ impl Chain {
             return Effects::NONE;
         }
         Effects::of([Effect::Hurry(now)])
-            .then(Self::note_term)
+            .then(LogsCall::NoteTerm)
             .and([Effect::ExchangeLogs])
             // Each proposal of a fleet has a new generation. If one were left out, instances would conclude that they have missed the fence.
             .and(cx.fleet.is_none().then_some(Effect::PublishNext))
             // With a higher generation than every state that lacks these logs.
             .and([Effect::Save])
-            .then(move |chain, cx| chain.end_move(cx, generation, now))
+            .then(MoveCall::End(generation, now))
     }
 
-    fn end_move(&mut self, cx: &Context<'_>, generation: u64, now: Now) {
+    pub(super) fn end_move(&mut self, cx: &Context<'_>, generation: u64, now: Now) {
         if let Some(logs) = self.one_log.as_mut().filter(|logs| logs.awaits_topics) {
             (logs.awaits_topics, logs.moved_at) = (false, Some(now));
             self.list_active_topics(cx);

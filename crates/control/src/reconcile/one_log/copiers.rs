@@ -4,7 +4,7 @@ use super::super::{
     chain::Chain,
     cluster::ClusterMonitor,
     context::{Context, Local},
-    effects::{Effect, Effects},
+    effects::{Call, Effect, Effects},
     events::Event,
 };
 use crate::{
@@ -23,6 +23,43 @@ use pointsman_core::{
 use std::{collections::BTreeMap, future::Future, sync::Arc};
 use tokio::sync::oneshot;
 
+/// Calls that update the copiers of a chain, or answer them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) enum CopierCall {
+    Run,
+    NoteCorrections,
+    NoteCopying,
+    Update,
+    /// Keeps the reply to a change until the present generation is stored.
+    AcceptChange,
+    /// Drops that reply.
+    RefuseChange,
+}
+
+impl From<CopierCall> for Call {
+    fn from(call: CopierCall) -> Self {
+        Self::Copier(call)
+    }
+}
+
+impl CopierCall {
+    pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::Run => return chain.run_copiers(cx),
+            Self::NoteCorrections => return chain.note_corrections(cx),
+            Self::NoteCopying => chain.note_copying(cx),
+            Self::Update => chain.update_copiers(cx),
+            Self::AcceptChange => {
+                if let (Some(reply), Some(logs)) = (chain.replies.change.take(), &mut chain.one_log) {
+                    logs.copiers.storing.push((cx.decisions.generation, reply));
+                }
+            }
+            Self::RefuseChange => chain.replies.change = None,
+        }
+        Effects::NONE
+    }
+}
+
 impl Chain {
     /// Whether it has `replication: asynchronous`.
     pub(in super::super) fn wants_copies(&self) -> bool {
@@ -30,15 +67,15 @@ impl Chain {
     }
 
     /// In each round: decides what clients have deleted or reset, and then updates the copiers.
-    pub(super) fn run_copiers(&mut self, cx: &Context<'_>) -> Effects {
+    fn run_copiers(&mut self, cx: &Context<'_>) -> Effects {
         self.check_recovery(cx);
         self.track_topics(cx);
         self.read_origins(cx);
         let noted = match self.wants_copies() {
-            true => self.note_deletions(cx).then(Self::note_corrections).then(Self::note_copying),
+            true => self.note_deletions(cx).then_each([CopierCall::NoteCorrections, CopierCall::NoteCopying]),
             false => Effects::NONE,
         };
-        noted.then(Self::update_copiers)
+        noted.then(CopierCall::Update)
     }
 
     /// Shows the copiers the published logs, and starts or ends them as the clusters require.
@@ -257,12 +294,12 @@ impl Chain {
                 }
                 let is_taken = logs.change_places(&changes);
                 logs.learn_ids(cx.clusters);
-                reply_when_stored(is_taken, reply)
+                self.reply_when_stored(is_taken, reply)
             }
             Request::Replay(replay, changes, reply) => {
                 let is_taken = logs.begin_replay(&replay, &changes);
                 logs.learn_ids(cx.clusters);
-                reply_when_stored(is_taken, reply)
+                self.reply_when_stored(is_taken, reply)
             }
             Request::Cuts(cuts) => {
                 Effects::when(logs.take_cuts(&cuts, cx.decisions.generation + 1), [Effect::Decide])
@@ -273,14 +310,26 @@ impl Chain {
                 if taken > 0 {
                     logs.copiers.ledgers_changed = cx.decisions.generation + 1;
                 }
-                Effects::when((1..changes.len()).contains(&taken), [Effect::Decide])
-                    .then(move |_, _| reply_when_stored(taken == changes.len(), reply))
+                if (1..changes.len()).contains(&taken) {
+                    self.replies.change = Some(reply);
+                    return Effects::of([Effect::Decide]).then(CopierCall::RefuseChange);
+                }
+                self.reply_when_stored(taken == changes.len(), reply)
             }
             Request::Deleted(standby, done) => {
                 logs.end_deletions(standby, &done);
                 Effects::of([Effect::Decide])
             }
         }
+    }
+
+    /// Decides a change that was taken, and keeps its reply until that is stored. Otherwise the reply is dropped, which refuses the change.
+    fn reply_when_stored(&mut self, is_taken: bool, reply: oneshot::Sender<()>) -> Effects {
+        if !is_taken {
+            return Effects::NONE;
+        }
+        self.replies.change = Some(reply);
+        Effects::of([Effect::Decide]).then(CopierCall::AcceptChange)
     }
 
     fn view_for_copiers(&self, cx: &Context<'_>) -> Option<View> {
@@ -413,16 +462,4 @@ pub(in super::super) fn end_fenced_copies(
 pub(in super::super) fn topics_in_use(local: &Local<'_>) -> BTreeMap<Arc<str>, BTreeMap<Arc<str>, InUse>> {
     let all = local.chains.iter().filter_map(|of| Some((of.id.name(), &of.one_log.as_ref()?.copiers.in_use)));
     all.filter(|(_, of)| !of.is_empty()).map(|(name, of)| (name.into(), of.clone())).collect()
-}
-
-/// Decides a change that was taken, and keeps its reply until that is stored. Otherwise the reply is dropped, which refuses the change.
-fn reply_when_stored(is_taken: bool, reply: oneshot::Sender<()>) -> Effects {
-    if !is_taken {
-        return Effects::NONE;
-    }
-    Effects::of([Effect::Decide]).then(|chain, cx| {
-        if let Some(logs) = &mut chain.one_log {
-            logs.copiers.storing.push((cx.decisions.generation, reply));
-        }
-    })
 }

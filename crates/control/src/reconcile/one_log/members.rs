@@ -6,9 +6,12 @@ use super::{
         chain_logs::ChainLogs,
         cluster::ClusterMonitor,
         context::Context,
-        effects::{Effect, Effects},
+        effects::{Call, Effect, Effects},
+        moves::MoveCall,
     },
+    copiers::CopierCall,
     plan::{deleted, topics},
+    synchronous::SyncCall,
 };
 use crate::{replication::Copier, state::State};
 use pointsman_core::{
@@ -30,6 +33,44 @@ enum Change {
     Published,
     /// A switch in place takes it in, or corrects its spans.
     Returned,
+}
+
+/// Calls that keep the logs of a chain up to date.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) enum LogsCall {
+    Check(Now),
+    NoteLive,
+    NoteTerm,
+    Lead(Now),
+    PrepareFailover(Now),
+    DropOutdated,
+}
+
+impl From<LogsCall> for Call {
+    fn from(call: LogsCall) -> Self {
+        Self::Logs(call)
+    }
+}
+
+impl LogsCall {
+    pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::Check(now) => return chain.check_logs(cx, now),
+            Self::NoteLive => chain.one_log.iter_mut().for_each(ChainLogs::note_live),
+            Self::NoteTerm => chain.note_term(cx),
+            Self::Lead(now) => return chain.lead_logs(cx, now),
+            Self::PrepareFailover(now) => {
+                let can_store = chain.store_fault(cx).is_none();
+                chain.note_unready(cx.clusters, can_store, now);
+                chain.prepare_failover(cx, now);
+            }
+            Self::DropOutdated => {
+                chain.one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
+                chain.limit_recall();
+            }
+        }
+        Effects::NONE
+    }
 }
 
 impl Chain {
@@ -119,14 +160,11 @@ impl Chain {
     pub(in super::super) fn check_logs(&mut self, cx: &Context<'_>, now: Now) -> Effects {
         self.check_shared_logs(cx, now);
         self.watch_copies(cx, now)
-            .then(|chain, _| chain.one_log.iter_mut().for_each(ChainLogs::note_live))
-            .then(move |chain, cx| chain.lead_logs(cx, now))
-            .then(|chain, _| {
-                chain.one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
-                chain.limit_recall();
-            })
-            .then(Self::check_in_sync)
-            .then(Self::run_copiers)
+            .then(LogsCall::NoteLive)
+            .then(LogsCall::Lead(now))
+            .then(LogsCall::DropOutdated)
+            .then(SyncCall::Check)
+            .then(CopierCall::Run)
     }
 
     /// On a single instance or a leader: changes the logs, and prepares the next failover.
@@ -134,11 +172,7 @@ impl Chain {
         if cx.follows() || self.one_log.is_none() {
             return Effects::NONE;
         }
-        self.decide_logs(cx, self.have_others_rejoined(cx), now).then(move |chain, cx| {
-            let can_store = chain.store_fault(cx).is_none();
-            chain.note_unready(cx.clusters, can_store, now);
-            chain.prepare_failover(cx, now);
-        })
+        self.decide_logs(cx, self.have_others_rejoined(cx), now).then(LogsCall::PrepareFailover(now))
     }
 
     /// `elsewhere`: the members on all other instances have joined again.
@@ -203,7 +237,7 @@ impl Chain {
         let effects =
             Effects::when(changes.contains(&Change::Published), [Effect::PublishNext, Effect::Save]);
         if changes.contains(&Change::Returned) && has_room && !is_parting && !is_paused {
-            return effects.then(move |chain, cx| chain.move_in_place(cx, now));
+            return effects.then(MoveCall::BeginInPlace(now));
         }
         effects
     }

@@ -7,7 +7,7 @@ use super::{
         chain_logs::{ChainLogs, SwitchedLogs},
         cluster::ClusterMonitor,
         context::Context,
-        effects::{Effect, Effects},
+        effects::{Call, Effect, Effects},
         events::Event,
         publish,
     },
@@ -23,11 +23,39 @@ use pointsman_core::{
     limits::{FENCE_WAIT, MANY_PARTITIONS},
     log::{Rule, switchover::Outcome},
 };
-use std::{future::Future, time::Duration};
+use std::{future::Future, sync::Arc, time::Duration};
 
 /// Between two polls of the ends, so that a broker does not work on both at once.
 const LIST_AFTER: Duration = Duration::from_millis(500);
 const PANICKED: &str = "the task that makes the logs has panicked";
+
+/// Calls that begin to make the logs of a switch to the cluster `to`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) enum MeasureCall {
+    Report { to: Arc<str>, generation: u64, now: Now },
+    MakeLogs { to: Arc<str>, generation: u64, now: Now },
+}
+
+impl From<MeasureCall> for Call {
+    fn from(call: MeasureCall) -> Self {
+        Self::Measure(call)
+    }
+}
+
+impl MeasureCall {
+    pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::Report { to, generation, now } => {
+                chain.report_switch(cx, &to);
+                Effects::of([Effect::KeepFormerCommits(now)]).then(Self::MakeLogs { to, generation, now })
+            }
+            Self::MakeLogs { to, generation, now } => {
+                chain.make_logs(cx, &to, generation, now);
+                Effects::NONE
+            }
+        }
+    }
+}
 
 impl Chain {
     /// Lists the topics of a cluster that has become active. A long list follows when clients have gone on, unless a topic with a log is unknown.
@@ -78,11 +106,7 @@ impl Chain {
     pub(in super::super) fn measure(&self, cx: &Context<'_>, generation: u64) -> Effects {
         let now = cx.now();
         let Some(to) = self.machine.active().cloned() else { return Effects::NONE };
-        Effects::of([Effect::ExchangeLogs]).then(move |chain, cx| {
-            chain.report_switch(cx, &to);
-            Effects::of([Effect::KeepFormerCommits(now)])
-                .then(move |chain, cx| chain.make_logs(cx, &to, generation, now))
-        })
+        Effects::of([Effect::ExchangeLogs]).then(MeasureCall::Report { to, generation, now })
     }
 
     /// Gathers the situation, and starts the task that reads what it asks for and then decides.

@@ -4,7 +4,7 @@ use super::super::{
     chain::Chain,
     chain_logs::votes::{Ballot, DISAGREEMENT, VoteEffect},
     context::{Context, Local},
-    effects::{Effect, Effects},
+    effects::{Call, Effect, Effects},
 };
 use crate::{
     clock::Clock,
@@ -22,6 +22,46 @@ use pointsman_core::{
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 pub(super) const NO_QUORUM: &str = "it has no quorum";
+
+/// Calls that change which standbys are in sync.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) enum SyncCall {
+    Check,
+    Shrink,
+    TakeBehind,
+    Leave {
+        standby: ClusterId,
+        why: String,
+    },
+    /// Keeps the reply to a vote until all instances have this generation.
+    ConfirmVote(u64),
+}
+
+impl From<SyncCall> for Call {
+    fn from(call: SyncCall) -> Self {
+        Self::Sync(call)
+    }
+}
+
+impl SyncCall {
+    pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        match self {
+            Self::Check => chain.check_in_sync(cx),
+            Self::Shrink => chain.shrink_set(cx),
+            Self::TakeBehind => {
+                let behind = chain.take_behind(cx).into_iter();
+                Effects::NONE.then_each(behind.map(|(standby, why)| Self::Leave { standby, why }))
+            }
+            Self::Leave { standby, why } => chain.leave_set(cx, standby, why),
+            Self::ConfirmVote(generation) => {
+                if let (Some(reply), Some(logs)) = (chain.replies.vote.take(), &mut chain.one_log) {
+                    logs.sync.confirming.push((generation, reply));
+                }
+                Effects::NONE
+            }
+        }
+    }
+}
 
 impl Chain {
     /// `None`: it has no `replication: synchronous`, or no standby.
@@ -114,7 +154,9 @@ impl Chain {
             Some(_) => {
                 format!("{standby} is not in sync and {what}, which are lost unless their cluster returns")
             }
-            None => format!("{standby} is not in sync and {what}, so it takes over only by force"),
+            None => format!(
+                "{standby} is not in sync and {what}, so it takes over only by force, which gives those up"
+            ),
         })
     }
 
@@ -222,11 +264,10 @@ impl Chain {
                 Effects::NONE
             }
             VoteEffect::Decide => Effects::of([Effect::Decide]),
-            VoteEffect::DecideAndConfirm(reply) => Effects::of([Effect::Decide]).then(move |chain, _| {
-                if let Some(logs) = &mut chain.one_log {
-                    logs.sync.confirming.push((generation, reply));
-                }
-            }),
+            VoteEffect::DecideAndConfirm(reply) => {
+                self.replies.vote = Some(reply);
+                Effects::of([Effect::Decide]).then(SyncCall::ConfirmVote(generation))
+            }
         }
     }
 
@@ -241,7 +282,7 @@ impl Chain {
         let has_changed = can.is_some_and(|can| std::mem::replace(&mut logs.sync.lacks_journal, !can) == can);
         let has_left = logs.sync.members.note_stored(cx.decisions.stored);
         logs.sync.confirm(|generation| cx.is_confirmed(generation));
-        Effects::when(has_left || has_changed, [Effect::PublishNext]).then(Self::shrink_set)
+        Effects::when(has_left || has_changed, [Effect::PublishNext]).then(SyncCall::Shrink)
     }
 
     /// On the leader: takes the topics and then the standbys that are behind out of sync.
@@ -252,11 +293,7 @@ impl Chain {
             return Effects::NONE;
         }
         self.hear_complaints(cx);
-        self.except_topics(cx).then(|chain, cx| {
-            Effects::NONE.then_each(chain.take_behind(cx), |chain, cx, (standby, why)| {
-                chain.leave_set(cx, standby, why)
-            })
-        })
+        self.except_topics(cx).then(SyncCall::TakeBehind)
     }
 
     fn take_behind(&mut self, cx: &Context<'_>) -> Vec<(ClusterId, String)> {

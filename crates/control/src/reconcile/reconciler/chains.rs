@@ -59,7 +59,7 @@ impl Reconciler {
         for item in effects {
             match item {
                 Item::Effect(effect) => self.apply_one(at, effect),
-                Item::Then(handler) => self.drive(at, handler),
+                Item::Then(call) => self.drive(at, |chain, cx| call.run(chain, cx)),
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        chain::Chain, cluster::ClusterMonitor, events::Event, fleet, moved_positions,
+        chain::Chain, cluster::ClusterMonitor, events::Event, fleet, moved_positions, slots::SlotCall,
         switch_points::DRAIN_INTERVAL,
     },
     Reconciler,
@@ -114,7 +114,7 @@ impl Reconciler {
                 }
             }
             Event::Fenced(id, generation) => self.with_chain(&id, |chain, cx| {
-                chain.on_fenced(cx, generation).then(move |chain, _| chain.on_slots_fenced(generation))
+                chain.on_fenced(cx, generation).then(SlotCall::AllFenced(generation))
             }),
             Event::Answered(id, generation) => self.with_chain(&id, |chain, _| chain.on_answered(generation)),
             Event::Recovered(id, since, outcome) => {

@@ -103,8 +103,8 @@ impl Bench {
         self.drive(|chain, cx| chain.on_fenced(cx, chain.machine.since()))
     }
 
-    /// The effects of a handler, and of all that follow it.
-    pub(super) fn drive(&mut self, handler: impl FnOnce(&mut Chain, &Context<'_>) -> Effects) -> Vec<Effect> {
+    /// What a handler returns. Nothing of it is applied.
+    pub(super) fn call(&mut self, handler: impl FnOnce(&mut Chain, &Context<'_>) -> Effects) -> Effects {
         let Self { chain, fleet, config, around, events, decisions } = self;
         let cx = Context {
             config,
@@ -118,10 +118,23 @@ impl Bench {
             fleet: fleet.as_ref(),
             span_limit: &SpanLimit::default(),
         };
+        handler(chain, &cx)
+    }
+
+    /// The effects of a handler, and of all that follow it.
+    pub(super) fn drive(&mut self, handler: impl FnOnce(&mut Chain, &Context<'_>) -> Effects) -> Vec<Effect> {
+        let effects = self.call(handler);
+        self.apply(effects)
+    }
+
+    fn apply(&mut self, effects: Effects) -> Vec<Effect> {
         let mut all = Vec::new();
-        for item in handler(chain, &cx) {
+        for item in effects {
             match item {
-                Item::Then(next) => all.extend(self.drive(next)),
+                Item::Then(next) => {
+                    let effects = self.call(|chain, cx| next.run(chain, cx));
+                    all.extend(self.apply(effects));
+                }
                 Item::Effect(effect) => {
                     self.count(effect);
                     all.push(effect);

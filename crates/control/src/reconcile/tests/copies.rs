@@ -3,7 +3,11 @@
 use super::{
     super::{
         chain::Chain,
-        effects::Effect::{self, Decide, Hurry},
+        effects::{
+            Effect::{self, Decide, Hurry},
+            Effects,
+        },
+        one_log::synchronous::SyncCall,
     },
     bench::Bench,
 };
@@ -60,4 +64,16 @@ async fn a_follower_refuses_to_wait_for_a_standby_by_itself() {
     let effects = vote(&mut bench, Vote::Await(reply));
 
     assert_eq!((effects, answer.try_recv()), (vec![], Err(TryRecvError::Closed)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_chain_keeps_the_reply_to_a_vote_while_it_is_decided() {
+    let mut bench = Bench::serving("replication: synchronous");
+    let request = Request::Vote(bench.chain.machine.term(), STANDBY, Vote::Await(channel().0));
+    let next = bench.decisions.generation + 1;
+
+    let effects = bench.call(|chain, cx| chain.on_copier_request(cx, request));
+
+    assert_eq!(effects, Effects::of([Decide]).then(SyncCall::ConfirmVote(next)));
+    assert!(bench.chain.replies.vote.is_some());
 }
