@@ -7,8 +7,19 @@
 //! | [`Kind::InPlace`] | | | gives up, except in a fleet | yes | yes | yes |
 //! | [`Kind::Migration`] | | gives up | gives up | | yes | yes |
 //!
-//! A cell says what follows if the step is overdue. With "yes" the work of the step has its own limits. Clients are released after the last
-//! step, which without one log is the fence. A move that gives up has changed no log.
+//! An empty cell is a step that the move does not have. "Goes on" and "gives up" say what follows if the step is overdue. With "yes" the move
+//! waits for the step, whose reads and writes have their own deadlines. A move that gives up has changed no log.
+//! A chain without `positions: one_log` has no logs to make, so its owner releases the clients after the fence.
+//!
+//! In a fleet the leader owns a move, and instances publish only what etcd has. If the leader of a failover dies, the next one starts from that:
+//!
+//! | it dies | etcd has | clients | the next leader |
+//! | --- | --- | --- | --- |
+//! | before the fence is stored | the old active cluster | use that | decides again, by the votes of the instances |
+//! | in the fence | no active cluster | wait | waits until all instances have confirmed the fence or lost their lease, and chooses a target |
+//! | in measure | that, or the target without its logs | wait | reads the ends again. Its logs may differ, but no client has seen the first ones |
+//! | in store | the same, or the new logs: one transaction writes them | wait, or go on | measures again, or only copies the stored state to the clusters |
+//! | afterwards | the new logs | go on, on each instance that has read them | has nothing to do |
 
 use crate::{
     Now,
@@ -32,9 +43,9 @@ pub struct Move {
 pub enum Kind {
     /// All topics of a chain leave a cluster that could go on serving.
     Switch,
-    /// They leave a cluster that nobody waits for.
+    /// They leave a lost cluster, without waiting for its answers.
     Failover,
-    /// They stay on their cluster, and the records of another one get spans.
+    /// They stay on their cluster, and the logs take in records of another one, for example of a cluster that has returned.
     InPlace,
     /// Some topics go to another chain. An evacuation is a series of these.
     Migration,
@@ -43,7 +54,7 @@ pub enum Kind {
 /// The steps in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// Placeholders form the groups on the target. Clients notice nothing.
+    /// Pointsman joins the groups on the target in the place of their members, so that those need no rebalance there. Clients notice nothing.
     Form,
     /// Work that must not cross the move ends: transactions, or fetches of a former span.
     Prepare,

@@ -4,7 +4,11 @@
 //!  gather: Situation ─▶ read what it asks for: Readings ─▶ decide: Outcome ─▶ store ─▶ publish
 //! ```
 //!
-//! Nothing here waits or reads a clock, so a test can write any switch down.
+//! Nothing here waits or reads a clock, so a test can write any switch down. A failover is a switch here too.
+//!
+//! The *log* of a partition says which cluster has which of its records. It is a list of *spans*, which map the offsets that clients see (their
+//! *numbers*) to those of a broker. A *table* is a compacted topic, and a *ledger* has the settings that Pointsman has changed for a topic.
+//! Each [`Rule`] holds, unless the simulator has switched it off to prove that it is needed.
 
 use super::{
     BrokenLog, ChainSwitch, Logs, Prepared, Rule, Topics,
@@ -44,11 +48,11 @@ pub enum Departure {
         /// The term that ends, if the target has all its acknowledged records and commits.
         handed_over: Option<u32>,
     },
-    /// Nobody has waited for the cluster.
+    /// The cluster is lost, so writes may be in flight there.
     Failover {
         /// The settings under which the target was in sync; `None`: it was not.
         in_sync: Option<Arc<CopyConfig>>,
-        /// At a rescue: its unavailable partitions. The others were copied to their ends.
+        /// If only a part of it has failed: its unavailable partitions. The others were copied to their ends.
         unavailable: Option<Vec<TopicPartition>>,
     },
 }
@@ -56,7 +60,7 @@ pub enum Departure {
 /// What an instance knows of the cluster that a chain leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Former {
-    /// Its last poll has seen all but the last writes.
+    /// It is not asked again. Its last poll has seen all but the last writes.
     Polled,
     /// In a fleet: this instance still reaches it, and others may have written since the last poll.
     Reached,
@@ -86,7 +90,7 @@ pub struct Readings {
     pub copied: LogOffsets,
     /// See [`ChainSwitch::settled`].
     pub settled: Option<LogOffsets>,
-    /// For a target in sync: the topics that it lacks now. A new leader may only just have learnt of one that the former has created there.
+    /// For a target in sync: the topics that it lacks now. A new leader may only just have learnt of one that its predecessor has created there.
     pub deleted: Option<BTreeSet<Arc<str>>>,
 }
 
@@ -135,7 +139,7 @@ impl Situation {
     /// Makes the new logs. `prepared` only saves time.
     ///
     /// # Errors
-    /// They would break an invariant, so nothing may be stored.
+    /// They would break an invariant, so nothing may be stored. The chain then returns to its former cluster if that can serve, and otherwise tries again.
     pub fn decide(self, readings: Readings, prepared: &Prepared) -> Result<Outcome, BrokenLog> {
         let (ends, in_sync) = (self.ends(), self.in_sync().cloned());
         let Self {
@@ -193,6 +197,7 @@ fn note_departure(topics: &mut Topics, switch: &ChainSwitch, departure: &Departu
         Departure::Failover { .. } if Rule::Continuity.holds() => {
             let is_clean = switch.in_sync.as_ref().is_some_and(|copy| !copy.synchronous.unclean_failover);
             if is_clean && Rule::Waiting.holds() {
+                // Only the lost cluster has their last records, so they are not served until it is back.
                 switch.unprotected.iter().for_each(|topic| topics.set_waiting(topic, Some(switch.from)));
             }
             topics.set_had_unprotected(!switch.unprotected.is_empty());

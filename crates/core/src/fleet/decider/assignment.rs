@@ -7,10 +7,10 @@ use std::{sync::Arc, time::Duration};
 /// slow standby in sync, and clients waiting, for ever.
 const EXCUSES: u32 = 3;
 
-/// What the leader remembers of the copy to one standby.
+/// What the leader remembers of the copy to one standby. It is not stored, so a leader that dies takes its count of excuses with it.
 #[derive(Debug, Clone, Default)]
 pub struct Assignment {
-    /// That of the leader, which copies commits and transactions.
+    /// The number of the leader's election. The leader copies commits and transactions, so a new one is a new assignment.
     election: u64,
     copiers: Vec<Arc<str>>,
     /// When either of those last changed.

@@ -1,7 +1,7 @@
 //! The checks of one cluster: the leader asks, each instance answers with probes that began after the question, and the leader makes a finding.
 //!
 //! A finding changes only for an instance that was in the same state when the check began and when it ended. A cluster that stalls for all
-//! is missed by some sooner than by others, but no answer to the check says that it was reached.
+//! is missed by some sooner than by others. But all miss it in their answers to the check, so nobody is found cut off.
 
 use super::Reach;
 use crate::{

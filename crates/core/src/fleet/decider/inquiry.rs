@@ -1,7 +1,8 @@
-//! Whether a synchronous standby falls out of sync because answers have waited too long for it.
+//! Whether a synchronous standby falls out of sync because clients have waited too long for it.
 //!
-//! A wait does not show its cause: the standby, the active cluster, or the links of one instance. So the leader has both clusters checked,
-//! and judges by the answers. A complaint that it dismisses comes again while the wait lasts.
+//! An instance *complains* to the leader when a client has waited for `copy.synchronous.timeout`. A wait does not show its cause: the standby,
+//! the active cluster, or the links of one instance. So the leader has both clusters checked, and judges by the instances' answers.
+//! A complaint comes again while the wait lasts. So it is not lost if the leader dismisses it, or dies.
 
 use super::Reach;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub struct Case<'a> {
 /// The outcome of an [`Inquiry`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// Some instance has not answered yet. It does so within [`CHECK_WAIT`](crate::limits::CHECK_WAIT), or leaves with its lease.
+    /// Some instance has not answered yet. It does so within [`CHECK_WAIT`](crate::limits::CHECK_WAIT), or its report expires in etcd.
     Open,
     /// The standby stays in sync, because a failover is about to need it.
     ActiveIsLost,

@@ -8,10 +8,12 @@
 //!  each instance   assignment, leadership and stepping aside follow from the findings  ◀──────────────────────┘
 //! ```
 //!
-//! An instance is *cut off* from a cluster if it misses that while another instance reaches it. A cluster that fails for all cuts nobody off.
+//! An instance *misses* a cluster if its probes fail. It is *cut off* if another instance reaches that cluster. A cluster that fails for all cuts nobody off.
 //! Only the leader makes findings (`check.rs`), and only it takes a standby out of sync for a wait (`inquiry.rs`).
 //!
-//! This file has what follows from one view of the reports. All instances compute the same from it.
+//! Each instance writes a *report* to etcd, and a *view* is one reading of all reports. This file has what follows from a view, so all instances
+//! compute the same. An instance *steps aside* by closing the connections of its clients. A standby's states are in
+//! `log/synchronous/membership.rs`, and the steps of a failover in `failover/moves.rs`.
 
 mod assignment;
 mod check;
@@ -53,7 +55,7 @@ struct Handicap {
 }
 
 impl<'a> Reach<'a> {
-    /// `None`: an instance copies by an earlier release, which follows no finding. Then all work as that release does.
+    /// `None`: an instance that copies runs an older release, which follows no finding. Then all work as that release does.
     pub fn of(
         reports: &'a BTreeMap<Arc<str>, Report>,
         leader: Option<&'a str>,
@@ -162,11 +164,11 @@ impl<'a> Reach<'a> {
 
     /// Whether an instance should leave the lead to another one. `may_lead`: whether the one with this report could take it.
     ///
-    /// Only findings count against this instance, and doubts too against the others. So some candidate always finds nobody better.
+    /// Only findings count against this instance, and doubts too against the others. So it cannot happen that all give way to each other.
     pub(super) fn has_better_leader(self, own: &str, may_lead: impl Fn(&Report) -> bool) -> bool {
         let mut lacking = self.cut_off_from(own);
         if self.decide == Decide::Leader {
-            // Its own probes are to cause that failover.
+            // With `decide: leader`, its own probes are to cause a failover from an active cluster that it misses.
             lacking.retain(|cluster| !self.is_active(cluster));
         }
         let handicap = self.handicap(&lacking);
@@ -195,7 +197,7 @@ impl<'a> Reach<'a> {
         self.reports.keys().filter(|name| !lacking(name).is_subset(&lacked_by_best)).collect()
     }
 
-    /// Whether another instance can take all clients of this one: it has all its chains, and lacks no cluster that it has or that is `needed`.
+    /// Whether another instance can take all clients of `own`. That one has the same chains, and reaches the `needed` clusters and all that `own` reaches.
     pub fn has_substitute(self, own: &str, needed: &[&Arc<str>]) -> bool {
         let Some(mine) = self.reports.get(own) else { return false };
         let is_lost = |report: &Report, cluster: &str| {

@@ -2,12 +2,20 @@
 //!
 //! ```text
 //!  Out ── Await ──▶ Joining ── CaughtUp ──▶ InSync
-//!   ▲                  │                      │
-//!   └── Stored ── Leaving ◀────── Behind ─────┘
+//!   ▲ ▲                │                      │
+//!   │ └─ a fleet ──────┴─────── Behind ───────┤
+//!   └── stored ── Leaving ◀── one instance ───┘
 //! ```
 //!
-//! Always true: if the stored decision has a standby in sync, no answer has left without it, apart from those about its excepted topics.
+//! Always true: if the stored state lists a standby as in sync, it has everything that clients were told, apart from its excepted topics.
 //! Such a topic takes the same steps out and back in.
+//!
+//! So answers must wait for a standby until the stored state no longer lists it. A fleet publishes only what is stored, which ensures that.
+//! A single instance publishes first, and needs `Leaving`. If a leader dies before its decision is stored, the standby is still listed, and
+//! answers still wait for it.
+//!
+//! A *generation* counts the decisions of a fleet, and a *term* is one stay of a chain on a cluster. The *scope* is a checksum of the settings
+//! that say which topics are synchronous. After a change of it the leader takes all standbys out, and they join again.
 
 use super::InSync;
 use crate::log::ClusterId;
@@ -36,9 +44,9 @@ enum Excepted {
 /// What is learnt about a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicInput {
-    /// Its copy is well again.
+    /// Its copy follows the active cluster again.
     Await,
-    /// All standbys have what was answered before the generation of that.
+    /// All standbys have what was answered before this generation, in which `Await` was decided.
     CaughtUp(u64),
     /// Answers about it are not to wait.
     Behind {
@@ -50,7 +58,7 @@ pub enum TopicInput {
 /// Answers wait for a standby in each of these states.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Member {
-    /// Answers have waited without a break since this generation; `None`: a former process or leader knew that.
+    /// Answers have waited without a break since this generation; `None`: only a former process or leader knew it, so `Await` has to come again.
     Joining(Option<u64>),
     /// Since this Unix time in milliseconds.
     InSync(u64),
@@ -61,7 +69,7 @@ enum Member {
 /// What is learnt about a standby.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Input {
-    /// It has passed a trial.
+    /// It has caught up within `copy.synchronous.timeout` while no answer waited for it, so waiting for it will not stall clients.
     Await {
         /// The present one.
         scope: u32,
@@ -168,7 +176,7 @@ impl Membership {
         self.topics.keys()
     }
 
-    /// The same, each with whether its answers wait.
+    /// The same, each with whether its answers wait now. For a leaving topic they do, although the next stored state says otherwise.
     pub fn exceptions(&self) -> BTreeMap<Arc<str>, bool> {
         self.topics.iter().map(|(topic, state)| (topic.clone(), *state != Excepted::Out)).collect()
     }
