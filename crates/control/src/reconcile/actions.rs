@@ -218,6 +218,7 @@ impl Chain {
         // Passthrough sees no requests.
         self.machine.set_settles(self.passthrough.is_none());
         self.note_unready(cx.clusters, can_store, cx.now());
+        self.note_unsteady(cx);
         let rescue = self.rescue(cx);
         self.machine.set_rescue(rescue);
         let before = BeforeStep {

@@ -60,12 +60,9 @@ impl Machine {
         parting.reason == Reason::Failback && parting.moving.step() < Step::Hold && !can_arrive
     }
 
-    /// Ends that failback. If it has held transactions, the next one waits for `hold` again.
+    /// Ends that failback. The next one waits for `hold` again.
     pub(super) fn withdraw_failback(&mut self, moment: &mut Moment<'_>) -> Vec<Action> {
-        if self.holds_transactions() {
-            self.activated = moment.now;
-        }
-        self.parting = None;
+        (self.activated, self.parting) = (moment.now, None);
         vec![Action::Announce { generation: next(moment.generation) }]
     }
 

@@ -4,20 +4,27 @@
 
 use super::super::{chain::Chain, cluster::ClusterMonitor, context::Context, effects::Effects};
 use pointsman_core::{Now, failover::Input, limits::OFFSETS_INTERVAL};
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
-/// The greatest age of end offsets. A round and the poll of policies can each take an interval, and the next round a third.
-const FRESH: Duration = OFFSETS_INTERVAL.saturating_mul(4);
+/// The ages of end offsets that defer a failback. A round and the poll of policies can each take an interval, and the next round a third.
+/// A broker that is always slow must not defer it for ever, so after a minute the fence decides.
+const STALE: Range<Duration> = OFFSETS_INTERVAL.saturating_mul(4)..Duration::from_secs(60);
 
 impl Chain {
-    /// In each round: defers a failback that would be cancelled, and withdraws one that has begun.
-    pub(super) fn check_failback(&mut self, cx: &Context<'_>) -> Effects {
-        let is_possible = self.wants_copies() && !cx.follows() && self.machine.may_fail_back();
+    /// Before each step of the machine: tells it which clusters would cancel a failback.
+    pub(in super::super) fn note_unsteady(&mut self, cx: &Context<'_>) {
+        let is_possible =
+            self.wants_copies() && !cx.follows() && self.machine.active() != self.clusters.first();
         let members =
             cx.clusters.iter().filter(|cluster| is_possible && self.clusters.contains(&cluster.config.name));
         let unsteady = members.filter(|cluster| !is_steady(cx, cluster));
         let unsteady = Vec::from_iter(unsteady.map(|cluster| cluster.config.name.clone()));
         self.machine.set_unsteady(unsteady);
+    }
+
+    /// In each round: defers a failback that would be cancelled, and withdraws one that has begun.
+    pub(super) fn check_failback(&mut self, cx: &Context<'_>) -> Effects {
+        self.note_unsteady(cx);
         if cx.follows() || !self.machine.is_failback_futile() {
             return Effects::NONE;
         }
@@ -35,16 +42,6 @@ fn is_steady(cx: &Context<'_>, cluster: &ClusterMonitor) -> bool {
     let is_missed = cluster.health.is_reached_since(Now::ZERO) == Some(false);
     let is_checked =
         cx.reach().is_some_and(|reach| cx.others().any(|(instance, _)| reach.is_in_doubt(instance, name)));
-    !is_missed && !is_checked && has_fresh_ends(cluster, cx.now())
-}
-
-/// A cluster without a log that has a leader is not polled.
-fn has_fresh_ends(cluster: &ClusterMonitor, now: Now) -> bool {
-    let ends = &cluster.shared.ends;
-    if ends.polled().is_some_and(|polled| now <= polled + FRESH) {
-        return true;
-    }
-    let topology = cluster.shared.topology.load();
-    let mut polled = topology.topics.values().filter(|topic| ends.tracks(&topic.name));
-    !polled.any(|topic| topic.partitions.iter().any(|partition| partition.leader >= 0))
+    let age = cluster.shared.ends.polled().map(|polled| cx.now().saturating_sub(polled));
+    !is_missed && !is_checked && !age.is_some_and(|age| STALE.contains(&age))
 }
