@@ -159,7 +159,7 @@ impl Judged<'_> {
                 .found(self.chain.active.as_ref(), &format!("clients bypass Pointsman: {direct}"))
         }));
         for standby in self.standbys() {
-            if is_blind || self.is_cut_off(&standby.name) {
+            if self.is_up(standby) && (is_blind || self.is_cut_off(&standby.name)) {
                 found.extend(self.of_protection(&standby.name));
             } else {
                 found.extend(self.of_standby(standby));
