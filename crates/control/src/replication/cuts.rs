@@ -41,7 +41,7 @@ pub(super) async fn run(link: Arc<Link>) {
         for (node, led) in due {
             for some in led.chunks(ROUND) {
                 if let Err(fault) = check(&link, &mut brokers, node, some).await {
-                    tracing::debug!(?fault, "the logs of a new leader are checked later");
+                    tracing::debug!(%fault, "the logs of a new leader are checked later");
                 }
             }
         }

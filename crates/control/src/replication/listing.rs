@@ -76,7 +76,7 @@ async fn list(link: &Link) -> Vec<Topic> {
                 Ok(Ok(topics)) if has_all_copied(link, &topics) => return topics,
                 // Either that broker lags behind, or the switch has to learn of a deletion.
                 Ok(Ok(_)) => (link.source.look_up)(&[]),
-                Ok(Err(fault)) => tracing::debug!(?fault, "the topics are listed again"),
+                Ok(Err(fault)) => tracing::debug!(%fault, "the topics are listed again"),
                 Err(_) => deadline *= 2,
             }
         }

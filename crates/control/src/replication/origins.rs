@@ -169,24 +169,37 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    /// Whether the cluster has any.
-    pub(crate) fn has_work(&self) -> bool {
-        !led(&self.active, &self.topic).is_empty()
+    pub(crate) async fn run(self) {
+        if timeout(ORIGINS_WAIT, Box::pin(self.read_all())).await == Ok(true) {
+            return;
+        }
+        let (cluster, topic) = (&*self.active.cluster.name, &self.topic);
+        if self.active.topic_id(topic).is_some() {
+            tracing::warn!(
+                cluster,
+                "topic {topic} cannot be read; idempotent producers may write their batches in flight twice"
+            );
+        } else {
+            tracing::debug!(cluster, "it is not known whether topic {topic} exists");
+        }
     }
 
-    pub(crate) async fn run(self) {
-        if timeout(ORIGINS_WAIT, Box::pin(self.read_all())).await != Ok(true) {
-            tracing::warn!(
-                cluster = &*self.active.cluster.name,
-                "topic {} cannot be read; idempotent producers may write their batches in flight twice",
-                self.topic
-            );
+    /// Another instance may have created the topic since the last list.
+    async fn look_up(&self, brokers: &mut Brokers) -> Result<(), Fault> {
+        let (side, mut admin) = brokers.controller().await?;
+        let found = side.ask(admin.observe(Some(from_ref(&self.topic)))).await?;
+        if !found.topics.is_empty() {
+            side.cluster.topology.merge(&found, self.clock.now());
         }
+        Ok(())
     }
 
     /// Returns whether all brokers have answered.
     async fn read_all(&self) -> bool {
         let (mut brokers, term) = (Brokers::new(&self.active), self.term);
+        if led(&self.active, &self.topic).is_empty() && self.look_up(&mut brokers).await.is_err() {
+            return false;
+        }
         let mut reads = brokers.fan_out(led(&self.active, &self.topic), |mut broker, _, logs| async move {
             let origins = read_partitions(&mut broker, &logs, term).await;
             (broker, origins)

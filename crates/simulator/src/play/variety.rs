@@ -15,7 +15,6 @@ use pointsman_testkit::{
     rng::Rng,
     sites::{self, Node, written::Written},
 };
-use std::time::Duration;
 
 /// Pointsman takes a late record for a direct write if it is stamped this long after the failover.
 const TRUSTED_MS: i64 = 5_000;

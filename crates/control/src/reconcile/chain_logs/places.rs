@@ -147,7 +147,8 @@ impl Copiers {
                 (Some(closed), _) => closed.await,
                 // With polled ends, the copies of the last second would count as new records.
                 (None, Some(standby)) => {
-                    let known = timeout(Asker::PATIENCE, standby.asker.present_ends()).await.unwrap_or_default();
+                    let known =
+                        timeout(Asker::PATIENCE, standby.asker.present_ends()).await.unwrap_or_default();
                     CopiedEnds { known, settled: None }
                 }
                 (None, None) => CopiedEnds::default(),

@@ -17,7 +17,6 @@ use pointsman_core::{
     cluster::{health::Standing, topology::is_cluster_local},
     config::{ClusterAccess, Replication},
     fleet::{InUse, Permission, Report},
-    limits::ORIGINS_WAIT,
     log::{ClusterId, Logs, Rule},
 };
 use std::{collections::BTreeMap, future::Future, sync::Arc};
@@ -115,10 +114,9 @@ impl Chain {
         let present = self.machine.term();
         let is_due = self.one_log.as_ref().is_some_and(|logs| logs.sync.origins_read_in != Some(present));
         let Some(serving) = self.serving().filter(|_| is_due && self.wants_copies()) else { return };
-        // Only its list of topics shows whether there are any.
-        let is_known = cx.monitor(serving).is_some_and(|cluster| cluster.has_topics)
-            || self.one_log.as_ref().is_some_and(|logs| cx.now() >= logs.started + ORIGINS_WAIT);
-        let active = self.sides(cx).find(|side| side.cluster.name == *serving && is_known);
+        // The reader needs its brokers.
+        let is_known = |side: &Side| !side.nodes().is_empty();
+        let active = self.sides(cx).find(|side| side.cluster.name == *serving && is_known(side));
         let topic = self.origins_topic();
         let Some((logs, active)) = self.one_log.as_mut().zip(active) else { return };
         logs.sync.origins_read_in = Some(present);
@@ -126,9 +124,7 @@ impl Chain {
         let Some(term) = present.checked_sub(1) else { return };
         let reader =
             origins::Reader { active, topic, term, recent: logs.sync.recent.clone(), clock: cx.around.clock };
-        if reader.has_work() {
-            cx.around.tasks.spawn(reader.run());
-        }
+        cx.around.tasks.spawn(reader.run());
     }
 
     /// Topics of clients that begin with `__` have logs only with a replication, and keep them after it.

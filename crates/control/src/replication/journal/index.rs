@@ -28,7 +28,7 @@ pub(super) async fn follow(link: Arc<Link>) {
     let (mut index, mut pause) = (Partition::new(&link, INDEX), RETRY / 10);
     loop {
         let Err(fault) = read(&link, &mut index).await;
-        tracing::debug!(?fault, "the journal is read again");
+        tracing::debug!(%fault, "the journal is read again");
         let is_urgent = !link.has_manifests || link.journal.read(|journal| journal.next > 0);
         pause = (pause * 2).min(if is_urgent { IDLE } else { RETRY_STOPPED });
         let _ = timeout(pause, link.journal.created.notified()).await;

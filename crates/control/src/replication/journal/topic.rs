@@ -165,7 +165,7 @@ impl Partition {
         if let Ok((_, side, mut admin)) = self.connect().await
             && let Err(fault) = side.ask(admin.delete_records(&log, offset, ACKS_MS)).await
         {
-            tracing::debug!(?fault, "the journal is not trimmed");
+            tracing::debug!(%fault, "the journal is not trimmed");
         }
     }
 

@@ -122,7 +122,7 @@ impl Runner {
     /// A failing active cluster must not cost the standby its place, so that gets the time for a failover first.
     fn report(&self, fault: Fault, is_standbys: bool, lasted: Duration) {
         let Standby { link, marks, .. } = &self.standby;
-        tracing::debug!(?fault, "offsets are copied later");
+        tracing::debug!(%fault, "offsets are copied later");
         (if is_standbys { &link.target } else { &link.source }.look_up)(&[]);
         let has_client =
             || marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..) | Job::Transaction(_)));

@@ -76,7 +76,7 @@ impl Watcher {
             } else if own.is_empty() {
                 let _ = timeout(PAUSE, news).await;
             } else if let Err(fault) = self.read(&own).await {
-                tracing::debug!(?fault, "the end of a copy is read again");
+                tracing::debug!(%fault, "the end of a copy is read again");
                 self.ends.clear();
                 (self.standby.link.target.look_up)(&Vec::from_iter(
                     own.iter().map(|(((topic, _), _), ..)| topic.clone()),

@@ -1,7 +1,7 @@
 //! The stage that recognises a resent batch whose first attempt was copied before a switch, with either kind of replication.
 
 use crate::{
-    TopicPartition,
+    Now, TopicPartition,
     limits::ORIGINS_POLL,
     log::{ClusterId, Rule, synchronous::RecentBatches},
     producers::{openings::opening_id, order_guard::Producer},
@@ -77,7 +77,7 @@ impl Session {
         copied: (u32, &RecentBatches),
         cx: &Context<'_>,
     ) {
-        let (id, mut batches) = (request.id, SmallVec::<[(usize, i32); 8]>::new());
+        let (id, now, mut batches) = (request.id, request.now, SmallVec::<[(usize, i32); 8]>::new());
         request.form.each_batch(request.version, |number, records, _| {
             batches.push((number, BatchHeader::parse(records).map_or(0, |header| header.records_count)));
         });
@@ -86,7 +86,7 @@ impl Session {
                 let batch = exchange.scan.partitions.get(at).filter(|batch| batch.refused.is_none())?;
                 let (producer, partition) =
                     (batch.producer?, (exchange.scan.topics[batch.topic].name.clone()?, batch.index));
-                let earlier = self.find_earlier(copied, &partition, (producer, count), cx)?;
+                let earlier = self.find_earlier(copied, &partition, (producer, count), now, cx)?;
                 Some((partition, earlier))
             });
             let Some(((partition, earlier), exchange)) = found.zip(self.pipeline.get_mut(id)) else {
@@ -109,6 +109,7 @@ impl Session {
         (term, recent): (u32, &RecentBatches),
         partition: &TopicPartition,
         (batch, count): (Producer, i32),
+        now: Now,
         cx: &Context<'_>,
     ) -> Option<Earlier> {
         let upstream = former_id(term, &partition.0, batch, cx)?;
@@ -132,7 +133,10 @@ impl Session {
             return Some(Earlier::Written(number));
         }
         let source = (term, upstream, partition.clone());
-        recent.is_superseded(&source, (batch.epoch, batch.sequence)).then_some(Earlier::Superseded)
+        // Sequences wrap, so after 2³⁰ further records those of a healthy producer would look older.
+        let is_delayed =
+            recent.expects_resends(now) && recent.is_superseded(&source, (batch.epoch, batch.sequence));
+        is_delayed.then_some(Earlier::Superseded)
     }
 }
 

@@ -1,12 +1,12 @@
 //! After a switch, the batches of earlier producers wait until it is known which of them the new cluster has.
 
-use super::{ONE, SPANS, after_switch, change};
+use super::{ONE, SPANS, after_switch, change, synchronous::protect};
 use crate::{
     bodies::{batch, code, errors, produce},
     harness::Rig,
 };
 use pointsman_core::{
-    limits::ORIGINS_POLL,
+    limits::{ORIGINS_POLL, RESENT_WITHIN},
     log::{copy::Origin, synchronous::RecentBatches},
 };
 use pointsman_wire::BatchHeader;
@@ -73,6 +73,18 @@ fn a_batch_that_its_producer_has_left_behind_is_refused() {
 
     assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, OUT_OF_ORDER_SEQUENCE_NUMBER)]);
     assert_eq!(rig.sent().len(), 0);
+}
+
+#[test]
+fn a_producer_whose_sequence_has_wrapped_is_not_refused() {
+    let (mut rig, recent) = switched(COPIED);
+    protect(&mut rig);
+    read(&mut rig, &recent, &[30, 40, 50, 60, 70]);
+    rig.wait(RESENT_WITHIN);
+
+    rig.ask(PRODUCE, 9, &produce(ONE, -1, Some((PRODUCER, 0, i32::MAX - 10))));
+
+    assert_eq!(rig.sent_one().key, PRODUCE);
 }
 
 #[test]

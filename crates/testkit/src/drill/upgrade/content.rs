@@ -36,7 +36,7 @@ pub(super) fn of(cluster: &Cluster, keeps_copies: bool) -> Result<Value, String>
         let name = topic.str("Name");
         if name == JOURNAL {
             held["own_topics"][name] = json!([batches(name, 0)?, batches(name, 1)?]);
-        } else if name.starts_with("__pointsman-") {
+        } else if name.starts_with("__pointsman-") && !name.ends_with("-origins") {
             let values = broker.values(name)?;
             let kept = needed(name, &values)
                 .into_iter()
