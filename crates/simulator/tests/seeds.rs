@@ -71,6 +71,7 @@ const CUTS: [(&str, u64); 11] = [
     ("peers-are-cut-after-a-failover", 0),
     ("leader-loses-a-synchronous-standby", 0),
     ("site-of-the-active-cluster-is-deaf", 0),
+    // This seed delays only batches outside of transactions.
     ("client-write-arrives-after-a-switch", 1),
 ];
 

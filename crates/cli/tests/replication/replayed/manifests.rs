@@ -204,7 +204,7 @@ fn without_the_right_to_a_journal_the_copy_goes_on_and_readiness_names_it() {
         world.until_ready(SECONDARY);
         let findings = || world.instances[0].get("/v1/readiness").unwrap_or_default().to_string();
         until_eq(
-            || findings().contains("Create, Read and Write on the topics __pointsman-*, or set copy.journal"),
+            || findings().contains("Create, Read and Write on the topics __pointsman-*. Or set copy.journal"),
             &true,
         );
 
