@@ -1,13 +1,11 @@
 //! A chain's round, the steps of its failover machine, and the effects of that machine's actions.
 
 use super::{
+    calls::{BeforeStep, ChainCall, LogsCall, MoveCall, SlotCall},
     chain::Chain,
     cluster::ClusterMonitor,
     context::Context,
-    effects::{Call, Effect, Effects},
-    moves::MoveCall,
-    one_log::LogsCall,
-    slots::SlotCall,
+    effects::{Effect, Effects},
 };
 use pointsman_core::{
     Now,
@@ -20,40 +18,6 @@ use pointsman_core::{
     limits::MANY_PARTITIONS,
 };
 use std::sync::Arc;
-
-/// The chain's machine before a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct BeforeStep {
-    /// It waited for produces in flight.
-    pub(super) was_unsettled: bool,
-    pub(super) was_forming: bool,
-    pub(super) held_transactions: bool,
-}
-
-/// Calls that step the machine of a chain, or follow its actions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum ChainCall {
-    StepStandings,
-    StepStanding(Arc<str>),
-    /// Of the fleet, on this cluster.
-    CountVotes(Arc<str>),
-    CheckDrain(Now),
-    StepTimer(Now),
-    ConfigureMachines,
-    CarryOut(Action),
-    EndStep(BeforeStep, Now),
-    /// Follows [`Effect::Save`], whose ticket is that of the fence.
-    KeepTicketAndAwaitFence(u64),
-    SaveActivation,
-    BeginDrain(Now),
-    ExpectGroups(Now),
-}
-
-impl From<ChainCall> for Call {
-    fn from(call: ChainCall) -> Self {
-        Self::Chain(call)
-    }
-}
 
 impl ChainCall {
     pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {

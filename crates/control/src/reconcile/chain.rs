@@ -64,7 +64,7 @@ pub(crate) struct Chain {
     pub(super) reverted_for: Option<String>,
     /// The write of the last fence.
     pub(super) fence_ticket: Option<Ticket>,
-    pub(super) replies: super::effects::Replies,
+    pub(super) replies: super::calls::Replies,
     /// The standing of each cluster that the machine knows.
     standings: HashMap<Arc<str>, Standing>,
     /// Newest first.

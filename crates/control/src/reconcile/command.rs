@@ -1,10 +1,10 @@
 //! Commands of operators.
 
 use super::{
+    calls::MoveCall,
     chain::Chain,
     context::{Context, Local},
     effects::{Effect, Effects},
-    moves::MoveCall,
     virtual_cluster::VirtualCluster,
 };
 use crate::{

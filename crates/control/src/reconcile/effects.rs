@@ -3,16 +3,8 @@
 //! A handler changes its chain and returns [`Effects`]. None of them has happened when it returns, and a snapshot or a stored state has the
 //! chain as it is when that effect is applied. So whatever must follow an effect belongs in [`Effects::then`].
 
-use super::{
-    actions::ChainCall,
-    chain::Chain,
-    context::Context,
-    moves::MoveCall,
-    one_log::{LogsCall, MeasureCall, copiers::CopierCall, synchronous::SyncCall},
-    slots::SlotCall,
-};
+use super::calls::Call;
 use pointsman_core::Now;
-use tokio::sync::oneshot;
 
 /// A change outside of the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +17,7 @@ pub(super) enum Effect {
     PublishNext,
     /// Store the state, and copy it to the clusters. Afterwards the writer's ticket is that of this state.
     Save,
-    /// Publish and store a new generation that somebody waits for: see [`Context::is_confirmed`].
+    /// Publish and store a new generation that somebody waits for: see `Context::is_confirmed`.
     Decide,
     /// Keep the next writes short, because clients wait for them.
     Hurry(Now),
@@ -37,18 +29,6 @@ pub(super) enum Effect {
     ExchangeLogs,
 }
 
-/// A further handler of the chain, with its arguments. Each subject has its enum and its `match` beside its handlers.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Call {
-    Chain(ChainCall),
-    Slot(SlotCall),
-    Move(MoveCall),
-    Logs(LogsCall),
-    Measure(MeasureCall),
-    Sync(SyncCall),
-    Copier(CopierCall),
-}
-
 /// Effects and calls, in their order. The effects of a call come before the next item.
 #[must_use]
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,30 +38,6 @@ pub(super) struct Effects(Vec<Item>);
 pub(super) enum Item {
     Effect(Effect),
     Then(Call),
-}
-
-/// Reply channels that a chain keeps from a handler to the call that takes them. Both are `None` between events.
-#[derive(Default)]
-pub(super) struct Replies {
-    /// For [`SyncCall::ConfirmVote`].
-    pub(super) vote: Option<oneshot::Sender<u64>>,
-    /// For [`CopierCall::AcceptChange`] or [`CopierCall::RefuseChange`].
-    pub(super) change: Option<oneshot::Sender<()>>,
-}
-
-impl Call {
-    pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
-        tracing::trace!(virtual_cluster = chain.id.name(), call = ?self, "next call");
-        match self {
-            Self::Chain(call) => call.run(chain, cx),
-            Self::Slot(call) => call.run(chain, cx),
-            Self::Move(call) => call.run(chain, cx),
-            Self::Logs(call) => call.run(chain, cx),
-            Self::Measure(call) => call.run(chain, cx),
-            Self::Sync(call) => call.run(chain, cx),
-            Self::Copier(call) => call.run(chain, cx),
-        }
-    }
 }
 
 impl Effects {

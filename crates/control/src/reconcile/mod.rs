@@ -15,6 +15,7 @@
 mod actions;
 mod amending;
 mod beacons;
+mod calls;
 mod catch_up;
 mod chain;
 mod chain_logs;

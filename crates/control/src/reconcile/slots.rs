@@ -1,11 +1,11 @@
 //! `scope: broker`: steps of the slots' failover machines, and the actions that they return.
 
 use super::{
+    calls::{MoveCall, SlotCall},
     chain::Chain,
     cluster::ClusterMonitor,
     context::{Context, Local},
-    effects::{Call, Effect, Effects},
-    moves::MoveCall,
+    effects::{Effect, Effects},
     passthrough::{broker_of, standing_of},
 };
 use crate::clock::Clock;
@@ -16,25 +16,6 @@ use pointsman_core::{
     observe::status::SwitchStatus,
 };
 use std::{collections::BTreeMap, sync::Arc};
-
-/// Calls that step the machines of slots.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum SlotCall {
-    StepStanding { slot: usize, cluster: Arc<str> },
-    AllFenced(u64),
-    Fenced { slot: usize, generation: u64 },
-    StepTimers(Now),
-    StepTimer { slot: usize, now: Now },
-    ConfigureAll,
-    Configure(usize),
-    CarryOut { slot: usize, action: Action },
-}
-
-impl From<SlotCall> for Call {
-    fn from(call: SlotCall) -> Self {
-        Self::Slot(call)
-    }
-}
 
 impl SlotCall {
     pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {

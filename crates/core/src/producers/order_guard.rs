@@ -21,6 +21,7 @@ use crate::{
     support::{
         broken::Mechanism,
         error,
+        sequence::precedes,
         table::{self, Kind, Usage},
     },
 };
@@ -361,12 +362,6 @@ impl OrderGuard {
         }
         self.closed.store(table.len(), Ordering::Release);
     }
-}
-
-/// Whether sequence `a` comes before `b`; sequences wrap to 0 after 2³¹−1.
-pub(crate) fn precedes(a: i32, b: i32) -> bool {
-    let distance = b.wrapping_sub(a) & i32::MAX;
-    distance != 0 && distance < 1 << 30
 }
 
 #[cfg(test)]

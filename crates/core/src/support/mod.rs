@@ -7,6 +7,7 @@ pub mod error;
 pub mod secret;
 #[cfg(test)]
 pub(crate) mod seeded;
+pub(crate) mod sequence;
 pub mod table;
 pub mod text;
 pub mod work;

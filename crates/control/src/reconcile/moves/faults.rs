@@ -3,13 +3,11 @@
 //! Clients go on with the old logs if their cluster can serve, and otherwise wait. No move is cancelled once the store has been given its
 //! logs, because a restart might find them.
 
-use super::{
-    super::{
-        chain::Chain,
-        context::Context,
-        effects::{Effect, Effects},
-    },
-    MoveCall,
+use super::super::{
+    calls::MoveCall,
+    chain::Chain,
+    context::Context,
+    effects::{Effect, Effects},
 };
 use pointsman_core::cluster::health::Standing;
 use std::time::Duration;

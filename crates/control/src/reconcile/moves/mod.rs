@@ -23,9 +23,10 @@ mod store;
 pub(super) mod topics;
 
 use super::{
+    calls::MoveCall,
     chain::Chain,
     context::Context,
-    effects::{Call, Effect, Effects},
+    effects::{Effect, Effects},
 };
 use pointsman_core::{
     Now,
@@ -35,32 +36,6 @@ use pointsman_core::{
     },
     limits::SETTLE_WAIT,
 };
-
-/// Calls that carry out the move of a chain. Each number is a generation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum MoveCall {
-    Advance,
-    CheckOutage,
-    CheckFailback,
-    CheckPlaceholders,
-    CheckTransactions,
-    CheckSettled,
-    AdvanceInPlace,
-    BeginInPlace(Now),
-    AwaitAnswers,
-    PollPlanned,
-    AwaitFence(u64),
-    AwaitStore(u64),
-    End(u64, Now),
-    /// With the reason.
-    Revert(String),
-}
-
-impl From<MoveCall> for Call {
-    fn from(call: MoveCall) -> Self {
-        Self::Move(call)
-    }
-}
 
 impl MoveCall {
     pub(super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {

@@ -1,15 +1,12 @@
 //! The last step of a move: its logs are stored and copied to the clusters before any client sees them.
 
-use super::{
-    super::{
-        chain::Chain,
-        chain_logs::{ChainLogs, SwitchedLogs},
-        context::Context,
-        effects::{Effect, Effects},
-        events::Event,
-        one_log::LogsCall,
-    },
-    MoveCall,
+use super::super::{
+    calls::{LogsCall, MoveCall},
+    chain::Chain,
+    chain_logs::{ChainLogs, SwitchedLogs},
+    context::Context,
+    effects::{Effect, Effects},
+    events::Event,
 };
 use pointsman_core::{Now, failover::moves::Step, limits::LOGS_WAIT};
 use std::future::Future;

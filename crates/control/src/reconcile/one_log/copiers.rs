@@ -1,10 +1,11 @@
 //! Chains with `replication: asynchronous`: a copier runs for each standby, and its requests change the places of the logs.
 
 use super::super::{
+    calls::CopierCall,
     chain::Chain,
     cluster::ClusterMonitor,
     context::{Context, Local},
-    effects::{Call, Effect, Effects},
+    effects::{Effect, Effects},
     events::Event,
 };
 use crate::{
@@ -21,25 +22,6 @@ use pointsman_core::{
 };
 use std::{collections::BTreeMap, future::Future, sync::Arc};
 use tokio::sync::oneshot;
-
-/// Calls that update the copiers of a chain, or answer them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) enum CopierCall {
-    Run,
-    NoteCorrections,
-    NoteCopying,
-    Update,
-    /// Keeps the reply to a change until the present generation is stored.
-    AcceptChange,
-    /// Drops that reply.
-    RefuseChange,
-}
-
-impl From<CopierCall> for Call {
-    fn from(call: CopierCall) -> Self {
-        Self::Copier(call)
-    }
-}
 
 impl CopierCall {
     pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {

@@ -2,16 +2,14 @@
 
 use super::{
     super::{
+        calls::{CopierCall, LogsCall, MoveCall, SyncCall},
         chain::Chain,
         chain_logs::ChainLogs,
         cluster::ClusterMonitor,
         context::Context,
-        effects::{Call, Effect, Effects},
-        moves::MoveCall,
+        effects::{Effect, Effects},
     },
-    copiers::CopierCall,
     plan::{deleted, topics},
-    synchronous::SyncCall,
 };
 use crate::{replication::Copier, state::State};
 use pointsman_core::{
@@ -33,23 +31,6 @@ enum Change {
     Published,
     /// A switch in place takes it in, or corrects its spans.
     Returned,
-}
-
-/// Calls that keep the logs of a chain up to date.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) enum LogsCall {
-    Check(Now),
-    NoteLive,
-    NoteTerm,
-    Lead(Now),
-    PrepareFailover(Now),
-    DropOutdated,
-}
-
-impl From<LogsCall> for Call {
-    fn from(call: LogsCall) -> Self {
-        Self::Logs(call)
-    }
 }
 
 impl LogsCall {

@@ -23,10 +23,8 @@ use pointsman_core::{
 };
 
 pub(super) use following::check_others;
-pub(super) use members::LogsCall;
 pub(super) use replica::copies_caught_up;
 pub(super) use start::restore;
-pub(super) use switch::MeasureCall;
 
 /// A line for each chain whose logs a new configuration would drop.
 pub(super) fn dropped_logs(local: &Local<'_>, new: &Config) -> Vec<String> {

@@ -3,11 +3,12 @@
 
 use super::{
     super::{
+        calls::MeasureCall,
         chain::Chain,
         chain_logs::{ChainLogs, SwitchedLogs},
         cluster::ClusterMonitor,
         context::Context,
-        effects::{Call, Effect, Effects},
+        effects::{Effect, Effects},
         events::Event,
         publish,
     },
@@ -23,24 +24,11 @@ use pointsman_core::{
     limits::{FENCE_WAIT, MANY_PARTITIONS},
     log::{Rule, switchover::Outcome},
 };
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{future::Future, time::Duration};
 
 /// Between two polls of the ends, so that a broker does not work on both at once.
 const LIST_AFTER: Duration = Duration::from_millis(500);
 const PANICKED: &str = "the task that makes the logs has panicked";
-
-/// Calls that begin to make the logs of a switch to the cluster `to`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) enum MeasureCall {
-    Report { to: Arc<str>, generation: u64, now: Now },
-    MakeLogs { to: Arc<str>, generation: u64, now: Now },
-}
-
-impl From<MeasureCall> for Call {
-    fn from(call: MeasureCall) -> Self {
-        Self::Measure(call)
-    }
-}
 
 impl MeasureCall {
     pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {

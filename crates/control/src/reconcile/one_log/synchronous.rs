@@ -1,10 +1,11 @@
 //! Chains with `replication: synchronous`: the inputs of their [machine](pointsman_core::log::synchronous::Membership), and its decisions.
 
 use super::super::{
+    calls::SyncCall,
     chain::Chain,
     chain_logs::votes::{Ballot, DISAGREEMENT, VoteEffect},
     context::{Context, Local},
-    effects::{Call, Effect, Effects},
+    effects::{Effect, Effects},
 };
 use crate::{
     clock::Clock,
@@ -22,26 +23,6 @@ use pointsman_core::{
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 pub(super) const NO_QUORUM: &str = "it has no quorum";
-
-/// Calls that change which standbys are in sync.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) enum SyncCall {
-    Check,
-    Shrink,
-    TakeBehind,
-    Leave {
-        standby: ClusterId,
-        why: String,
-    },
-    /// Keeps the reply to a vote until all instances have this generation.
-    ConfirmVote(u64),
-}
-
-impl From<SyncCall> for Call {
-    fn from(call: SyncCall) -> Self {
-        Self::Sync(call)
-    }
-}
 
 impl SyncCall {
     pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {

@@ -2,6 +2,7 @@
 
 use super::{
     super::{
+        calls::Call,
         chain::Chain,
         command::target_of,
         context::Context,
@@ -130,6 +131,21 @@ impl Reconciler {
             fleet: self.fleet.as_deref(),
             decisions: &self.decisions,
             span_limit: &self.span_limit,
+        }
+    }
+}
+
+impl Call {
+    pub(in super::super) fn run(self, chain: &mut Chain, cx: &Context<'_>) -> Effects {
+        tracing::trace!(virtual_cluster = chain.id.name(), call = ?self, "next call");
+        match self {
+            Self::Chain(call) => call.run(chain, cx),
+            Self::Slot(call) => call.run(chain, cx),
+            Self::Move(call) => call.run(chain, cx),
+            Self::Logs(call) => call.run(chain, cx),
+            Self::Measure(call) => call.run(chain, cx),
+            Self::Sync(call) => call.run(chain, cx),
+            Self::Copier(call) => call.run(chain, cx),
         }
     }
 }

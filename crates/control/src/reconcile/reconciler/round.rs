@@ -2,7 +2,7 @@
 
 use super::{
     super::{
-        chain::Chain, cluster::ClusterMonitor, events::Event, fleet, moved_positions, slots::SlotCall,
+        calls::SlotCall, chain::Chain, cluster::ClusterMonitor, events::Event, fleet, moved_positions,
         switch_points::DRAIN_INTERVAL,
     },
     Reconciler,

@@ -1,12 +1,10 @@
 //! The effects of a chain's events.
 
+use super::super::calls::ChainCall;
 use super::{
-    super::{
-        actions::ChainCall,
-        effects::{
-            Effect::{Count, Publish, Refresh, Save},
-            Effects,
-        },
+    super::effects::{
+        Effect::{Count, Publish, Refresh, Save},
+        Effects,
     },
     bench::Bench,
 };

@@ -2,12 +2,12 @@
 
 use super::{
     super::{
+        calls::SyncCall,
         chain::Chain,
         effects::{
             Effect::{self, Decide, Hurry},
             Effects,
         },
-        one_log::synchronous::SyncCall,
     },
     bench::Bench,
 };

@@ -10,7 +10,7 @@ use crate::{
         ClusterId, Span,
         copy::{Fetched, Origin, Origins},
     },
-    producers::order_guard::precedes,
+    support::sequence::precedes,
 };
 use std::sync::atomic::{
     AtomicU32, AtomicU64,

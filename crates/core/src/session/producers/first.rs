@@ -12,14 +12,14 @@
 
 use crate::{
     Now, limits,
-    producers::order_guard::{Producer, precedes},
+    producers::order_guard::Producer,
     rules::request::{PartitionRef, TopicRef},
     session::{
         ExchangeId, Session,
         pipeline::exchange::{Asked, State},
         stages::{Form, Hold, Request},
     },
-    support::error,
+    support::{error, sequence::precedes},
 };
 use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 use uuid::Uuid;

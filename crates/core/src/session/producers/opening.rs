@@ -12,7 +12,7 @@ use crate::{
     Now, TopicPartition, limits,
     producers::{
         openings::opening_id,
-        order_guard::{Producer, WATCH, precedes},
+        order_guard::{Producer, WATCH},
     },
     rules::Context,
     session::{
@@ -22,7 +22,7 @@ use crate::{
         stages::{Form, Hold, Request},
     },
     snapshot::Chain,
-    support::error,
+    support::{error, sequence::precedes},
 };
 use bytes::Bytes;
 use lookup::{Candidate, Lookup};
