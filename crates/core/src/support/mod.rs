@@ -4,6 +4,8 @@ pub mod broken;
 pub(crate) mod counter;
 pub mod date;
 pub mod error;
+#[cfg(test)]
+pub(crate) mod search;
 pub mod secret;
 #[cfg(test)]
 pub(crate) mod seeded;

@@ -12,7 +12,7 @@ use crate::{
 use std::{collections::BTreeSet, sync::Arc};
 
 /// One instance's part in the checks of one cluster.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Checker {
     cluster: Arc<str>,
     /// Whether the last probes have reached it; `None`: they have said nothing yet.
