@@ -57,6 +57,8 @@ pub(crate) struct Applications {
     rewrites: Arc<Mutex<Vec<Write>>>,
     /// The transactional producer ignores the answer to its next commit.
     loses_answer: Arc<AtomicBool>,
+    /// It pauses so long after the first batch of its next transaction.
+    next_pause: Arc<Mutex<Option<Duration>>>,
     /// Whether it commits its next transaction, if that is not left to chance.
     next_outcome: Arc<Mutex<Option<bool>>>,
     /// What a further member of each group needs.
@@ -110,6 +112,7 @@ impl Applications {
             names: Vec::new(),
             rewrites: Arc::default(),
             loses_answer: Arc::default(),
+            next_pause: Arc::default(),
             next_outcome: Arc::default(),
             groups: Mutex::default(),
             pace: watch::Sender::new(Pace::BurstUntil(Duration::ZERO)),

@@ -71,6 +71,8 @@ pub(crate) enum Event {
     Sleep(&'static str, Duration),
     /// The producer does not get the answer to its next commit, and sends that again a little later.
     LoseCommitAnswer,
+    /// The transactional producer will pause so long after the first batch of its next transaction.
+    PauseTransaction(Duration),
     /// Ends when a slow transaction has all its records. Its producer then commits it, or aborts it.
     OpenTransaction {
         commits: bool,

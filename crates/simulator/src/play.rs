@@ -211,6 +211,10 @@ impl Play {
                 self.note(promises::Event::Connections, Scope::All, sys::now());
                 Ok(())
             }
+            Event::PauseTransaction(time) => {
+                self.applications.pause_transaction(time);
+                Ok(())
+            }
             Event::OpenTransaction { commits } => self.open_transaction(commits),
             Event::Logged(text) => self.await_logged(text),
             Event::HideOutcomes => self.hide_outcomes(step),

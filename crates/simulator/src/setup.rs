@@ -457,8 +457,9 @@ impl Setup {
                 Synchronous::Clean => return "replication: synchronous".to_owned(),
                 Synchronous::Unclean => "timeout: 1s, unclean_failover: true",
             };
-
-            format!("replication: synchronous\n    copy: {{ synchronous: {{ {keys} }} }}")
+            let journal =
+                if self.sites.is_none_or(|sites| sites.has_journal) { "" } else { "journal: false, " };
+            format!("replication: synchronous\n    copy: {{ {journal}synchronous: {{ {keys} }} }}")
         });
         let mode = match (self.is_replicated, self.is_one_log) {
             _ if let Some(mode) = synchronous.as_deref() => mode,

@@ -20,6 +20,8 @@ pub(crate) struct Sites {
     pub(crate) payer: Site,
     /// Its transactions have a group's offset.
     pub(crate) sends_offsets: bool,
+    /// `copy.journal`. Only a chain with `without_standby: refuse` gets that key.
+    pub(crate) has_journal: bool,
     /// The load balancers close the connections to an instance that is not ready.
     pub(crate) balancers_end_sessions: bool,
     /// The longest time after a silence at which a closed socket delivers what it holds.
@@ -34,6 +36,7 @@ impl Sites {
         leader: Site::A,
         payer: Site::C,
         sends_offsets: false,
+        has_journal: true,
         balancers_end_sessions: true,
         lingering: Duration::ZERO,
         scenes: 0,
@@ -49,6 +52,7 @@ impl Sites {
             sends_offsets: rng.chance(60),
             balancers_end_sessions: rng.chance(80),
             lingering,
+            ..Self::PLAIN
         }
     }
 }

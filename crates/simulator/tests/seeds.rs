@@ -60,9 +60,10 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
 }
 
 /// The cases of cuts between sites, each with its seed.
-const CUTS: [(&str, u64); 11] = [
+const CUTS: [(&str, u64); 12] = [
     ("two-instances-lose-the-active-cluster", 0),
     ("refuse-waits-for-a-transaction", 0),
+    ("refuse-without-a-journal", 0),
     ("one-instance-loses-the-standby", 0),
     ("leader-loses-both-clusters", 0),
     ("leader-fails-over-without-the-standby", 2),

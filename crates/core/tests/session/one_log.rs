@@ -7,6 +7,7 @@ mod created_again;
 mod origins;
 mod outage;
 pub(crate) mod synchronous;
+mod waits;
 
 use crate::{
     bodies::{TopicPartitions, code, each, errors, fetch, good, list_offsets, of, offset_for_leader_epoch},

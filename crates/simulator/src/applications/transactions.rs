@@ -56,6 +56,7 @@ struct Client {
     addresses: Vec<String>,
     connections: BTreeMap<usize, Connection>,
     loses_answer: Arc<AtomicBool>,
+    next_pause: Arc<Mutex<Option<Duration>>>,
     next_outcome: Arc<Mutex<Option<bool>>>,
     is_slow: bool,
     timeout_ms: u16,
@@ -125,6 +126,10 @@ impl Applications {
         self.loses_answer.store(true, Relaxed);
     }
 
+    pub(crate) fn pause_transaction(&self, time: Duration) {
+        *lock(&self.next_pause) = Some(time);
+    }
+
     fn timeout_ms(&self) -> u16 {
         if self.setup.sites.is_some() { TIMEOUT_ON_SITES_MS } else { TIMEOUT_MS }
     }
@@ -143,6 +148,7 @@ impl Applications {
             addresses: self.setup.bootstrap(),
             connections: BTreeMap::new(),
             loses_answer: self.loses_answer.clone(),
+            next_pause: self.next_pause.clone(),
             next_outcome: self.next_outcome.clone(),
             is_slow: self.setup.has_long_transactions || self.setup.sites.is_some(),
             timeout_ms: self.timeout_ms(),
@@ -176,7 +182,10 @@ impl Client {
         }
         for partition in 0..self.partitions {
             self.produce(producer, partition, number).await?;
-            if self.sends_offsets && partition + 1 == self.partitions {
+            let pause = lock(&self.next_pause).take_if(|_| partition == 0);
+            if let Some(time) = pause {
+                sleep(time).await;
+            } else if self.sends_offsets && partition + 1 == self.partitions {
                 // A processor commits right after its last output.
                 break;
             } else if self.is_slow {

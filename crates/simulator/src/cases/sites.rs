@@ -71,6 +71,18 @@ pub(super) const ALL: &[Case] = &[
         &[scene(written::ALL_LOSE_STANDBY)],
     ),
     case(
+        "refuse-without-a-journal",
+        |usual| {
+            let sites = Sites { has_journal: false, ..Sites::PLAIN };
+            Setup { refuses_without_standby: true, ..synchronous(usual).on_sites(sites) }
+        },
+        // The transaction has one batch when the standby leaves, and wants to write another.
+        &[
+            Step::of(Event::PauseTransaction(Duration::from_secs(12))).pause(2_500),
+            scene(written::ALL_LOSE_STANDBY),
+        ],
+    ),
+    case(
         "instance-keeps-its-clients",
         |usual| quiet(usual, Sites { balancers_end_sessions: false, ..Sites::PLAIN }),
         &[scene(written::ONE_LOSES_ACTIVE)],

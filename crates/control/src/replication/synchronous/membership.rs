@@ -146,7 +146,11 @@ impl Standby {
         if self.link.has_journal() {
             adoption::prepare(self, target).await.map_err(Fault::words)?;
         }
-        self.catch_up().await?;
+        tokio::select! {
+            biased;
+            caught_up = self.catch_up() => caught_up?,
+            () = Box::pin(self.until_only_transactions_are_left()) => {}
+        }
         let (reply, confirmed) = oneshot::channel();
         self.vote(Vote::Await(reply));
         let Ok(generation) = confirmed.await else { return Ok(()) };
@@ -169,6 +173,27 @@ impl Standby {
             Some(((log, _), _)) => self.reason(&log, "the copy is behind, or waits for an open transaction"),
             None => "the offsets of groups are not copied yet".into(),
         })
+    }
+
+    /// Ends a trial that [may skip](pointsman_core::log::synchronous::Synchronous::trial_skips_transactions) open transactions, when the
+    /// copy has reached the last stable offset wherever it is behind.
+    async fn until_only_transactions_are_left(&self) {
+        loop {
+            sleep(self.timeout() / CHECKS).await;
+            if !self.present().trial_skips_transactions() {
+                continue;
+            }
+            let waits =
+                BTreeMap::from_iter(self.marks.wanted().into_iter().map(|(of, wanted)| (of, (wanted, 0))));
+            let sources = self.ask_sources(&waits).await;
+            let is_held_back = |of: &PartitionId| match sources.get(&of.0) {
+                Some(Source::Stable(stable)) => self.marks.copied(of) >= *stable,
+                _ => false,
+            };
+            if !waits.is_empty() && waits.keys().all(is_held_back) {
+                return;
+            }
+        }
     }
 
     async fn finishes(&self, job: Job, patience: Duration) -> bool {

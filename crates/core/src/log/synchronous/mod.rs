@@ -116,6 +116,11 @@ impl Synchronous {
         self.in_sync.is_empty() && !self.awaited.is_empty()
     }
 
+    /// Whether a standby may begin to join without the records that open transactions hold back. Those transactions go on only once it joins.
+    pub fn trial_skips_transactions(&self) -> bool {
+        self.refuses() && !self.has_journal()
+    }
+
     /// The marks of the standbys that answers wait for.
     pub fn awaited_marks(&self) -> impl Iterator<Item = &Arc<Marks>> {
         self.awaited.iter().filter_map(|standby| self.marks.get(standby))
