@@ -8,6 +8,7 @@ mod in_sync;
 mod kept;
 mod late;
 mod mirroring;
+mod objections;
 mod places;
 mod preparation;
 mod readers;

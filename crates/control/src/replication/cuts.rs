@@ -3,7 +3,7 @@
 //! Like a consumer, it asks each new leader where the last checked epoch ends (KIP-320).
 
 use super::{
-    link::{Cut, Fault, Link, Request},
+    link::{Cut, Event, Fault, Link, Request},
     partition::{Partition, Uncut},
 };
 use crate::kafka::{Brokers, admin::offsets::Epochs};
@@ -84,7 +84,7 @@ pub(super) async fn exclude_at(
     if (0..log.open().real).contains(&begin)
         && usize::try_from(first - differing).is_ok_and(|distance| distance <= margin)
     {
-        link.edit(key, |known| known.uncut = Some(Uncut { first: log.open().first, epoch: current - 1 }));
+        link.send(key, Event::Uncut(Uncut { first: log.open().first, epoch: current - 1 }));
     }
     exclude(link, key, current)
 }
@@ -133,11 +133,10 @@ async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked])
         // Without ids, only an election tells a cut from a topic that was created again.
         let is_same = epochs.current > 0 || link.source.topic_id(&key.0).is_some_and(|id| !id.is_nil());
         let is_cut = |end| is_same && (0..log.open().real).contains(&end);
-        let note =
-            |epoch| link.edit(key, |known| known.uncut = Some(Uncut { first: log.open().first, epoch }));
+        let note = |epoch| link.send(key, Event::Uncut(Uncut { first: log.open().first, epoch }));
         let answer = ends.remove(key);
         if matches!(answer, Some(Ok(end)) if is_cut(end)) {
-            link.note_difference();
+            link.note_cut(key);
         }
         match answer {
             // No leader cuts its own epoch, so all records of that one are new.

@@ -1,7 +1,10 @@
 //! How far a standby is behind, and the [verdict](Evidence::flaw) on each topic: for operators, for a failback, and for a planned switch.
 
-use super::link::{Link, Owner, Partition, RETRY};
-use super::topics::{Reach, Topics};
+use super::{
+    link::{Event, Link, Owner, Partition, RETRY},
+    partition::Measured,
+    topics::{Reach, Topics},
+};
 use pointsman_core::{
     Now, TopicPartition,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
@@ -19,8 +22,6 @@ use std::{
 use tokio::time::{sleep, timeout};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// By then each instance has repeated its alarms, and a measurement has followed.
-pub(super) const JUDGED_AFTER: Duration = Duration::from_millis(2_200);
 /// Time between two checks while a planned switch waits.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// By then another instance has checked a new first offset of its copy, also of an idle one, and has reported a loss.
@@ -46,8 +47,9 @@ struct Common {
     /// Both clusters answer, and have the topics that the log refers to.
     is_same_topic: bool,
     unapplied: Option<&'static str>,
+    /// This instance waits for the leader's audit.
+    is_unaudited: bool,
     commits_age: Option<Duration>,
-    now: Now,
 }
 
 /// The ends of a log that its copy has not reached, each with the time at which the first record after the former one was seen.
@@ -58,11 +60,14 @@ pub(super) async fn run(link: Arc<Link>) {
     let (mut marks, mut in_use) = (BTreeMap::new(), usize::MAX);
     loop {
         let _ = timeout(INTERVAL, link.verdict_due.notified()).await;
+        let is_informed = link.is_informed.load(Ordering::Relaxed)
+            || (!link.has_unchecked_journal() && link.partitions().are_all_tried());
         let mut progress = measure(&link, &mut marks);
         // The age of a lag is known only from the start of this copier on.
         progress.is_ready &= link.now() > link.started + COPY_READY_LAG + INTERVAL
             || progress.topics.iter().all(|of| of.lag_records <= COPY_SHORT_HISTORY.unsigned_abs());
         link.progress.send_replace(progress);
+        link.is_informed.store(is_informed, Ordering::Relaxed);
         if std::mem::replace(&mut in_use, super::ends::note_poll(&link)) != in_use {
             tracing::debug!(cluster = &*link.target.cluster.name, "the standby has {in_use} topics in use");
         }
@@ -202,7 +207,7 @@ pub(super) fn replaced_copy(link: &Link) -> Option<Arc<str>> {
 
 /// Only the machine can tell whether records that the standby has deleted had expired.
 fn is_start_checked(link: &Link, log: &TopicPartition, partition: &Partition) -> bool {
-    let checked = match partition.seen_start {
+    let checked = match partition.measured.start {
         (start, since) if partition.owner == Owner::Peer && link.now() >= since + START_CHECKED_AFTER => {
             start
         }
@@ -268,36 +273,36 @@ fn measure(link: &Link, marks: &mut BTreeMap<TopicPartition, Marks>) -> CopyProg
     // The journal is locked before the partitions.
     let (unstable, journal_bytes, journal_error) =
         (link.unstable_in_journal(), link.journal.read(|journal| journal.bytes), link.journal.error());
-    let (starts, ends, mut partitions) = (source.starts(), source.all(), link.partitions());
-    let mut all = partitions.iter_mut().peekable();
+    let (starts, ends, partitions) = (source.starts(), source.all(), link.partitions());
+    let (mut all, mut events) = (partitions.iter().peekable(), Vec::new());
     while let Some(&((name, _), _)) = all.peek() {
         let (start, end, logs) =
             (starts.in_topic(name), ends.in_topic(name), logs.of(name).unwrap_or_default());
-        let (mut topic, common) =
-            (TopicCopy { topic: name.clone(), ..TopicCopy::default() }, Common::of(link, name));
-        let mut alarm = None;
+        let common = Common { is_unaudited: partitions.is_unaudited(name), ..Common::of(link, name) };
+        let (mut topic, mut alarm) = (TopicCopy { topic: name.clone(), ..TopicCopy::default() }, None);
         while let Some((key @ &(_, index), partition)) = all.next_if(|(key, _)| key.0 == *name) {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
                 Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
-            partition.longest_copy = partition.longest_copy.max(standing.copied);
+            let longest_copy = partition.measured.longest_copy.max(standing.copied);
             // A copy that has begun anew needs a stored place for each span.
-            let lacks_spans = standing.copied < partition.longest_copy.min(log.open().first);
+            let lacks_spans = standing.copied < longest_copy.min(log.open().first);
             let journaled = unstable.get(key).filter(|numbers| numbers.start == standing.copied);
             let journaled = journaled.map_or(0, |numbers| standing.missing.min(numbers.end - numbers.start));
             (standing.copied, standing.missing) = (standing.copied + journaled, standing.missing - journaled);
             let first = link.target.cluster.ends.start(name, index).unwrap_or(0);
-            if first != partition.seen_start.0 {
-                partition.seen_start = (first, now);
-            }
+            let Measured { was_empty, start, .. } = partition.measured;
+            let start = if first == start.0 { start } else { (first, now) };
             let mut own = before.remove(key).unwrap_or_default();
-            partition.memory.lag = own.lag(&standing, now);
+            let (measured, lag) =
+                (Measured { was_empty: standing.records == 0, longest_copy, start }, own.lag(&standing, now));
+            if (measured, lag) != (partition.measured, partition.memory.lag) {
+                events.push((key.clone(), Event::Measured(measured, lag)));
+            }
             // A short copy is whole from its start, and the records that it lacks may be old.
-            let was_empty = std::mem::replace(&mut partition.was_empty, standing.records == 0);
             let lacks_history =
                 standing.missing > 0 && (lacks_spans || (!was_empty && standing.missing == standing.records));
-            standing.evidence.lag =
-                partition.memory.lag.max(if lacks_history { COPY_READY_LAG } else { Duration::ZERO });
+            standing.evidence.lag = lag.max(if lacks_history { COPY_READY_LAG } else { Duration::ZERO });
             is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();
             standing.add_to(&mut topic, || {
                 common.reason(partition).map(|why| format!("partition {index}: {why}"))
@@ -307,10 +312,12 @@ fn measure(link: &Link, marks: &mut BTreeMap<TopicPartition, Marks>) -> CopyProg
         }
         if let Some((key, why)) = alarm {
             // For an instance that has just started, or has had the partition itself.
-            link.tell_fleet(key, Some(&why));
+            link.announce(key, Some(&why));
         }
         topics.push(topic);
     }
+    drop(partitions);
+    events.into_iter().for_each(|(key, event)| link.send(&key, event));
     let commits_age_seconds = link.commits_copied.borrow().map(|at| now.saturating_sub(at).as_secs());
 
     CopyProgress { is_ready, commits_age_seconds, journal_bytes, journal_error, topics: topics.into() }
@@ -319,7 +326,7 @@ fn measure(link: &Link, marks: &mut BTreeMap<TopicPartition, Marks>) -> CopyProg
 impl Common {
     fn of(link: &Link, topic: &str) -> Self {
         Self {
-            now: link.now(),
+            is_unaudited: false,
             is_same_topic: link.is_up() && link.topic_ids(topic).is_some(),
             unapplied: link.policies().get(topic).and_then(|policy| policy.unapplied),
             commits_age: link.commits_copied.borrow().map(|at| link.now().saturating_sub(at)),
@@ -343,25 +350,16 @@ impl Standing {
         let offset = link.end_of_copy(key, Some(partition));
         let is_checked = match partition.owner {
             Owner::Lane => true,
-            // That instance tells the others when its check fails, and the leader then takes the partition.
-            Owner::Peer => {
-                offset.is_some() && (common.now >= partition.taken_until || link.view().share.leads)
-            }
+            Owner::Peer => offset.is_some() && !partition.custody.remark().is_troubled,
             Owner::Survey | Owner::Late | Owner::Audit | Owner::Replay => {
                 partition.cursor.is_some() && partition.fault.is_none()
             }
         };
-        // With the stop of its predecessor, a copy that has begun anew would count as left out.
-        let is_outdated = partition.owner == Owner::Peer
-            && partition.fault.is_some()
-            && partition.has_new_places(log, link.target.id);
         let evidence = Evidence {
             stage: places.map_or(Stage::Absent, Places::stage),
-            needs_operator: partition.need().is_some() && !is_outdated,
-            is_checked: is_checked && !is_outdated && common.is_same_topic && end.is_some(),
-            has_settings: common.unapplied.is_none()
-                && !partition.memory.needs_audit
-                && common.now >= partition.doubted_until,
+            needs_operator: partition.need().is_some(),
+            is_checked: is_checked && common.is_same_topic && end.is_some(),
+            has_settings: common.unapplied.is_none() && !partition.memory.needs_audit && !common.is_unaudited,
             lag: partition.memory.lag,
             commits_age: common.commits_age,
         };

@@ -8,12 +8,15 @@ pub(super) use copying::{Checked, Copying};
 use super::{
     driver::{self, Addressed, Unpacked, Written},
     journal::gate,
-    link::{Fault, Link, Owner, RETRY, RETRY_STOPPED, Side, free_later},
+    link::{Event, Fault, Link, RETRY, RETRY_STOPPED, Side},
     origins,
+    partition::{LaneEvent, SurveyEvent},
+    table::free_later,
 };
 use crate::kafka::{Brokers, CallError};
 use pointsman_core::{
     Now, TopicPartition,
+    fleet::Duty,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
     log::{
         OPEN, Places, Rule, Span,
@@ -80,11 +83,10 @@ impl Lanes {
     pub(super) fn add(&self, link: &Arc<Link>, log: &TopicPartition, copying: Copying) -> Result<(), Fault> {
         let holder = link.side(copying.rest.cluster)?;
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
-        let (kind, batch_bytes) = (copying.kind(link, &log.0), Some(copying.packing.batch_bytes));
-        link.edit(log, |of| {
-            (of.owner, of.cursor, of.batch_bytes) = (Owner::Lane, Some(copying.cursor), batch_bytes);
-            of.peers_stop = None;
-        });
+        let (cursor, batch_bytes, start) =
+            (copying.cursor, copying.packing.batch_bytes, copying.checked.start);
+        let kind = copying.kind(link, &log.0);
+        link.send(log, Event::Survey(SurveyEvent::Copies { cursor, batch_bytes, start }));
         link.activity().note_seen(&log.0, log.1, copying.cursor.offset);
         copying.mark(link, log);
         link.journal.note_copy(log);
@@ -184,7 +186,7 @@ impl Lane {
         for (log, Packed { jump, .. }) in waiting {
             let Some(&Copying { rest, history_end, .. }) = self.partitions.get(&log) else { continue };
             if jump.is_some() || rest.real >= rest.end.min(history_end) {
-                self.link.edit(&log, |of| of.memory.gap = jump.map(|to| [rest.first, rest.number(to)]));
+                self.send(&log, LaneEvent::Reached(jump.map(|to| [rest.first, rest.number(to)])));
                 self.remove(&log, Ok(()));
             }
         }
@@ -287,11 +289,11 @@ impl Lane {
         for (log, offset) in wanted {
             match self.source.side.part(answers.remove(&log)).map(Fetched::from) {
                 Ok(fetched) if let Some(epoch) = self.partitions[&log].unchecked_epoch(&fetched) => {
-                    self.link.edit(&log, |known| known.seen_epoch = Some(epoch));
+                    self.send(&log, LaneEvent::MetEpoch(epoch));
                     self.remove(&log, Ok(()));
                 }
                 Ok(fetched) if self.partitions[&log].is_overtaken(&fetched) => {
-                    self.link.edit(&log, |of| of.memory.is_overtaken = true);
+                    self.send(&log, LaneEvent::Overtaken);
                     self.remove(&log, Ok(()));
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
@@ -375,8 +377,9 @@ impl Lane {
                 && of.kind(link, topic) == self.kind
                 && (view.wants)(topic)
                 && link.partitions().get(log).is_some_and(|known| {
-                    link.owns(&view, log, known)
+                    link.duty(&view, log, known) == Duty::Copy
                         && !known.is_replayed
+                        && !known.is_cut
                         && !known.memory.has_lagged(of.longest_lag, link.now())
                         && (known.alarm.is_none() || link.now() < of.checked.at + RETRY_STOPPED / 2)
                 })
@@ -393,8 +396,10 @@ impl Lane {
                     .ends
                     .end(topic, *index)
                     .is_none_or(|end| !is_settled || end == of.cursor.offset);
+            if !is_same {
+                link.send(log, Event::Lane(LaneEvent::Continues(None)));
+            }
             if !stays {
-                link.edit(log, |known| known.cursor = known.cursor.filter(|_| is_same));
                 link.give_back(log, Ok(()));
             }
             stays
@@ -479,9 +484,9 @@ impl Lane {
     /// The active cluster has accepted this batch once, so the survey adapts the standby's settings to it.
     fn note_refusal(&mut self, log: &TopicPartition, code: i16, bytes: usize) {
         let Some(may_help) = self.link.refusals.note(&log.0, code, bytes, self.link.now()) else { return };
-        if !self.link.view().share.leads {
+        if !self.link.view().share.leads && self.partitions.contains_key(log) {
             // The leader takes the partition over, and meets the same refusal.
-            self.link.tell_fleet(log, None);
+            self.link.note_stuck(log);
         }
         if may_help && self.partitions.contains_key(log) {
             self.remove(
@@ -495,15 +500,16 @@ impl Lane {
         let is_placed = written.is_placed();
         let (log, after, answer) = (&written.batch.log, written.batch.after, written.answer);
         let Some(of) = self.partitions.get_mut(log) else { return };
+        let with_other_id =
+            || of.cursor.with_other_id(self.link.partitions().get(log).map_or(0, |known| known.failures));
         if let Some(Err(error @ CallError::Code { code, .. })) = &answer
             && driver::ends_run(error)
         {
-            self.link.edit(log, |known| {
-                known.cursor = Some(match of.cursor.run {
-                    None if *code != UNKNOWN_PRODUCER_ID => of.cursor.with_other_id(known.failures),
-                    _ => Cursor { run: None, ..of.cursor },
-                });
-            });
+            let cursor = match of.cursor.run {
+                None if *code != UNKNOWN_PRODUCER_ID => with_other_id(),
+                _ => Cursor { run: None, ..of.cursor },
+            };
+            self.link.send(log, Event::Lane(LaneEvent::Continues(Some(cursor))));
         }
         match self.link.target.part(answer) {
             Ok(_) if is_placed || !Rule::Placement.holds() => {
@@ -516,9 +522,7 @@ impl Lane {
             Ok(offset) => {
                 // The broker may have taken it for the repetition of a misplaced batch.
                 let is_taken = offset < of.cursor.offset && of.cursor.run.is_none();
-                self.link.edit(log, |known| {
-                    known.cursor = is_taken.then(|| of.cursor.with_other_id(known.failures));
-                });
+                self.link.send(log, Event::Lane(LaneEvent::Continues(is_taken.then(with_other_id))));
                 self.remove(
                     log,
                     Err(self.link.target.transient("a batch has got another offset than expected")),
@@ -526,6 +530,10 @@ impl Lane {
             }
             Err(fault) => self.remove(log, Err(fault)),
         }
+    }
+
+    fn send(&self, log: &TopicPartition, event: LaneEvent) {
+        self.link.send(log, Event::Lane(event));
     }
 
     fn remove(&mut self, log: &TopicPartition, outcome: Result<(), Fault>) {

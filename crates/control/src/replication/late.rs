@@ -4,7 +4,7 @@
 
 use super::{
     cuts,
-    link::{Fault, Hold, Link, Request},
+    link::{Event, Fault, Hold, Link, Request},
     partition::Order,
 };
 use crate::kafka::{ACKS_MS, Brokers, CallError};
@@ -74,9 +74,11 @@ pub(super) async fn run(link: Arc<Link>) {
     loop {
         link.late.notified().await;
         let _alone = link.around.delivering.lock().await;
-        let all = Vec::from_iter(
-            link.partitions().iter_mut().filter_map(|(log, known)| Some((log.clone(), *known.order.take()?))),
-        );
+        let mut all = Vec::new();
+        link.table.review(link.now(), |log, known| {
+            all.push((log.clone(), **known.order.as_ref()?));
+            Some(Event::DeliveryBegan)
+        });
         let mut tables = Vec::new();
         for (log, order) in all {
             match deliverer.prepare(&log, order).await {
@@ -337,13 +339,8 @@ impl Deliverer {
         report_discarded(link, log, &records.discarded());
         let (end, has_unmatched_keys) = (records.end(), records.has_unmatched_keys());
         let log_end = order.log_end.filter(|_| end >= order.place.number(order.place.end));
-        link.edit(log, |known| {
-            known.memory.note_delivery(
-                Delivered { end, log_end, has_unmatched_keys, matched_from: records.matched_from() },
-                records.writer(),
-                link.now(),
-            );
-        });
+        let delivered = Delivered { end, log_end, has_unmatched_keys, matched_from: records.matched_from() };
+        link.send(log, Event::Delivered(delivered, records.writer()));
         if end < order.place.number(order.place.end) {
             let Delivery { log, searched, premises, .. } = delivery;
             self.searches.insert(log, Search { searched, premises, from: end });

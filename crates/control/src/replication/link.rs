@@ -1,19 +1,23 @@
 //! What the tasks of one copier share with each other, and with the reconcile loop.
 
-pub(super) use super::partition::{Owner, Partition};
+pub(super) use super::partition::{Event, Owner, Partition, RETRY, RETRY_STOPPED};
 pub(super) use crate::kafka::{Fault, Side};
 
-use super::refusals::Refusals;
 pub(crate) use super::requests::{Change, CommitNews, Cut, Hold, LedgerChange, Overdue, Request, Vote};
+use super::{
+    partition::{FleetEvent, LaneEvent},
+    refusals::Refusals,
+    table::{Partitions, Reading},
+};
 use crate::{clock::Clock, tasks::Tasks};
 use pointsman_core::{
     Now, TopicPartition,
     fleet::{
-        Activity,
+        Activity, CopyReport, Duty, Others,
         facts::{Fact, Journal},
     },
     groups::{Groups, members::Members},
-    limits::{MANY_PARTITIONS, OFFSETS_INTERVAL},
+    limits::MANY_PARTITIONS,
     log::{
         self, ClusterId, Logs, Span, Stage, Topics,
         copy::Cursor,
@@ -33,27 +37,15 @@ use std::{
     num::NonZero,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64},
     },
     time::Duration,
 };
 use tokio::{
-    runtime::Handle,
     sync::{Notify, watch},
-    time::{sleep, sleep_until},
+    time::sleep_until,
 };
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
-
-/// The pause after the first failure in a row. Each further one doubles it.
-pub(super) const RETRY: Duration = Duration::from_millis(50);
-const LONGEST_RETRY: Duration = Duration::from_secs(2);
-/// The pause after a fault that needs an operator.
-pub(super) const RETRY_STOPPED: Duration = Duration::from_secs(10);
-
-/// Longer than the leader needs to compare the settings of a topic again.
-const DOUBTED: Duration = Duration::from_secs(15);
-/// How long the leader keeps a partition of another instance, unless it stores a place earlier.
-const TAKEN: Duration = Duration::from_secs(2);
 
 /// What a copier gets from its chain.
 pub(crate) struct Around {
@@ -94,6 +86,10 @@ pub(crate) struct Producers {
 #[derive(Clone)]
 pub(crate) struct View {
     pub(crate) share: super::Share,
+    /// By standby. Empty without a fleet.
+    pub(crate) others: BTreeMap<ClusterId, Others>,
+    /// No cluster is active, and followers copy nothing.
+    pub(crate) is_fenced: bool,
     pub(crate) clusters: log::Clusters,
     /// All clusters of the chain.
     pub(crate) sides: Arc<[Side]>,
@@ -136,6 +132,10 @@ impl View {
         (self.wants)(topic) && !self.logs.has_left(topic)
     }
 
+    pub(super) fn others(&self, standby: ClusterId) -> Others {
+        self.others.get(&standby).cloned().unwrap_or_default()
+    }
+
     fn marks(&self, standby: ClusterId) -> Option<&Arc<Marks>> {
         self.synchronous.as_ref().filter(|of| of.scope.is_some())?.marks.get(&standby)
     }
@@ -146,8 +146,8 @@ pub(super) struct Link {
     pub(super) target: Side,
     pub(super) around: Around,
     pub(super) started: Now,
-    /// When it last found that the clusters differ, in Unix time.
-    pub(super) differed_ms: AtomicU64,
+    /// A measurement has followed the first attempt at each partition, on all instances.
+    pub(super) is_informed: AtomicBool,
     /// When it rises, the lanes check all their partitions at once.
     pub(super) urgent_checks: AtomicU64,
     /// With `replication: synchronous`: its term and scope, and the standby's marks.
@@ -157,9 +157,9 @@ pub(super) struct Link {
     pub(super) has_manifests: bool,
     /// It has ended with a write in flight.
     pub(super) has_cut_write: AtomicBool,
-    partitions: Mutex<BTreeMap<TopicPartition, Partition>>,
-    /// Whether one of them has ever needed an operator.
-    has_stopped: AtomicBool,
+    pub(super) table: Partitions,
+    /// For the other instances.
+    pub(super) report: watch::Sender<Arc<CopyReport>>,
     activity: Mutex<Activity>,
     /// What the last comparison of each topic's settings has found.
     policies: Mutex<BTreeMap<Arc<str>, Policy>>,
@@ -195,8 +195,7 @@ pub(super) struct Link {
 
 impl Link {
     pub(super) fn new(source: Side, target: Side, around: Around) -> Self {
-        let (partitions, due, late, commits_due, commits_copied, writes, progress, paced) =
-            Default::default();
+        let (report, due, late, commits_due, commits_copied, writes, progress, paced) = Default::default();
         let view = around.view.borrow().clone();
         Self {
             synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
@@ -204,9 +203,9 @@ impl Link {
             journal: Default::default(),
             has_manifests: view.has_manifests,
             has_cut_write: false.into(),
-            differed_ms: 0.into(),
+            is_informed: false.into(),
             urgent_checks: 0.into(),
-            has_stopped: false.into(),
+            table: Partitions::new(target.id, view.others(target.id), view.share.leads),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),
             transactional_ids: Arc::default(),
@@ -220,7 +219,7 @@ impl Link {
             source,
             target,
             around,
-            partitions,
+            report,
             due,
             late,
             commits_due,
@@ -299,9 +298,11 @@ impl Link {
             .copied()
     }
 
-    /// The standby no longer protects, although the decision that it has left may not be stored yet.
-    pub(super) fn note_difference(&self) {
-        self.differed_ms.store(Clock::unix_ms(), Ordering::Relaxed);
+    /// The active cluster has cut a log. A synchronous copy protects again only after this copier has compared it.
+    pub(super) fn note_cut(&self, log: &TopicPartition) {
+        if self.covers(&log.0) {
+            self.send(log, Event::Cut);
+        }
     }
 
     /// Whether both clusters answer.
@@ -354,8 +355,12 @@ impl Link {
         Some([id(&self.source)?, id(&self.target)?])
     }
 
-    pub(super) fn partitions(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Partition>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn partitions(&self) -> Reading<'_> {
+        self.table.read()
+    }
+
+    pub(super) fn send(&self, log: &TopicPartition, event: Event) {
+        self.table.send(log, event, self.now());
     }
 
     pub(super) fn policies(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Policy>> {
@@ -366,12 +371,7 @@ impl Link {
     pub(super) fn set_policy(&self, topic: &Arc<str>, policy: Policy) {
         let before = self.policies().insert(topic.clone(), policy).and_then(|before| before.unapplied);
         if before == Some(CLEANUP_POLICY) && policy.unapplied != before {
-            let leads = self.view().share.leads;
-            let all = (topic.clone(), 0)..(topic.clone(), i32::MAX);
-            self.partitions().range_mut(all).for_each(|(_, partition)| match leads {
-                true => partition.memory.needs_audit = true,
-                false => partition.doubted_until = self.now() + DOUBTED,
-            });
+            self.table.doubt(topic, self.now());
         }
     }
 
@@ -385,35 +385,22 @@ impl Link {
 
     /// The topics with a partition that needs an operator.
     pub(super) fn stopped_topics(&self) -> Vec<Arc<str>> {
-        if !self.has_stopped.load(Ordering::Relaxed) {
-            return Vec::new();
-        }
-        let all = self.partitions();
-        let stopped = all.iter().filter(|(_, of)| of.fault.as_ref().is_some_and(Fault::is_lasting));
-        stopped.map(|((topic, _), _)| topic.clone()).collect()
+        let Some(all) = self.table.read_alarms() else { return Vec::new() };
+        all.iter()
+            .filter(|(_, partition)| partition.is_stopped())
+            .map(|((topic, _), _)| topic.clone())
+            .collect()
     }
 
-    /// Whether a synchronous partition needs an operator now. The verdict shows that only at its next measurement.
-    pub(super) fn has_covered_stop(&self) -> bool {
-        self.has_stopped.load(Ordering::Relaxed)
-            && self
-                .partitions()
-                .iter()
-                .any(|((topic, _), partition)| partition.need().is_some() && self.covers(topic))
+    /// Whether a synchronous partition needs an operator now, or may have a copy that differs. The verdict shows neither at once.
+    pub(super) fn has_covered_alarm(&self) -> bool {
+        let is_alarming = |partition: &Partition| partition.need().is_some() || partition.is_cut;
+        let Some(all) = self.table.read_alarms() else { return false };
+        all.iter().any(|((topic, _), partition)| is_alarming(partition) && self.covers(topic))
     }
 
-    /// See [`Partition::alarm`].
-    pub(super) fn set_alarm(&self, log: &TopicPartition, alarm: Option<String>) {
-        self.has_stopped.fetch_or(alarm.is_some(), Ordering::Relaxed);
-        self.edit(log, |partition| partition.alarm = alarm);
-    }
-
-    pub(super) fn edit(&self, log: &TopicPartition, edit: impl FnOnce(&mut Partition)) {
-        self.partitions().get_mut(log).map(edit);
-    }
-
-    /// Whether this instance works on a partition.
-    pub(super) fn owns(&self, view: &View, log: &TopicPartition, of: &Partition) -> bool {
+    /// What this instance does for a partition.
+    pub(super) fn duty(&self, view: &View, log: &TopicPartition, partition: &Partition) -> Duty {
         let places = || view.logs.get(&log.0, log.1)?.places(self.target.id);
         let is_steady = || {
             places().is_some_and(|places| matches!(places.stage(), Stage::FirstCopy | Stage::Following))
@@ -425,9 +412,22 @@ impl Link {
         } else {
             view.share.has(self.target.id, log)
         };
-        match view.share.leads {
-            true => is_own || self.now() < of.taken_until || of.memory.needs_audit || !is_steady(),
-            false => is_own && is_steady(),
+        let duty = match view.share.leads {
+            true if is_own
+                || partition.custody.is_taken()
+                || partition.memory.needs_audit
+                || !is_steady() =>
+            {
+                Duty::Copy
+            }
+            false if is_own && is_steady() => {
+                partition.custody.duty_of_follower(partition.own_need().is_some())
+            }
+            _ => Duty::Leave,
+        };
+        match duty {
+            Duty::Leave if partition.is_cut && is_steady() => Duty::Check,
+            duty => duty,
         }
     }
 
@@ -446,25 +446,25 @@ impl Link {
         of.and_then(|of| Some(of.cursor?.offset)).or_else(|| self.target.cluster.ends.end(topic, *index))
     }
 
-    /// The leader works on a partition for a while, whoever owns it. For the others it is unchecked meanwhile.
+    /// On the leader: checks a partition itself, whoever has it in its share.
     pub(super) fn take_over(&self, log: &TopicPartition) {
-        self.edit(log, |of| of.taken_until = self.now() + TAKEN);
+        self.send(log, Event::Fleet(FleetEvent::Taken));
         self.due.notify_one();
     }
 
-    /// See [`Fact::CopyWaits`].
-    pub(super) fn tell_fleet(&self, (topic, index): &TopicPartition, why: Option<&str>) {
-        if let Some(facts) = &self.around.facts {
-            facts.note(Fact::CopyWaits((self.target.id.0, topic.clone(), *index), why.map(Into::into)));
+    /// The copy does not get further here. The leader takes it from a follower.
+    pub(super) fn note_stuck(&self, log: &TopicPartition) {
+        self.send(log, Event::Fleet(FleetEvent::Stuck));
+        if !self.view().share.leads {
+            self.announce(log, None);
         }
     }
 
-    /// Another instance cannot copy a partition. It repeats that after each attempt.
-    pub(super) fn note_stop(&self, log: &TopicPartition, why: &str) {
-        if let Some(of) = self.partitions().get_mut(log).filter(|of| of.owner == Owner::Peer) {
-            of.follow(&self.log(log), self.target.id);
-            (of.fault, of.due) = (Some(Fault::lasting(why).at(log)), self.now() + RETRY_STOPPED * 3 / 2);
-            self.has_stopped.store(true, Ordering::Relaxed);
+    /// See [`Fact::CopyWaits`].
+    pub(super) fn announce(&self, (topic, index): &TopicPartition, why: Option<&str>) {
+        let is_needed = || self.view().others.get(&self.target.id).is_some_and(Others::need_facts);
+        if let Some(facts) = self.around.facts.as_ref().filter(|_| is_needed()) {
+            facts.note(Fact::CopyWaits((self.target.id.0, topic.clone(), *index), why.map(Into::into)));
         }
     }
 
@@ -476,44 +476,38 @@ impl Link {
 
     /// The copy of a partition has got this far without a fault.
     pub(super) fn advance(&self, log: &TopicPartition, cursor: Cursor) {
-        self.edit(log, |of| (of.cursor, of.fault, of.failures) = (Some(cursor), None, 0));
+        self.send(log, Event::Lane(LaneEvent::Advanced(cursor)));
     }
 
     /// Gives a partition to the survey: at once, or after a fault with a pause.
     pub(super) fn give_back(&self, log: &TopicPartition, outcome: Result<(), Fault>) {
-        let (cluster, (topic, partition)) = (&*self.target.cluster.name, log);
-        let survey = if outcome.is_ok() { &self.due } else { &self.failed };
-        self.edit(log, |of| {
-            let pause = match &outcome {
-                Ok(()) => Duration::ZERO,
-                Err(why) if why.is_transient() => {
-                    tracing::debug!(cluster, %topic, partition, "the copy is retried: {why}");
-                    [&self.source, &self.target]
-                        .iter()
-                        .for_each(|side| (side.look_up)(std::slice::from_ref(topic)));
-                    let pause = LONGEST_RETRY.min(RETRY * (1 << of.failures.min(8)));
-                    if pause == LONGEST_RETRY && !self.view().share.leads {
-                        // The leader must not take this copy for checked.
-                        self.tell_fleet(log, None);
-                    }
-                    pause
-                }
-                Err(why) => {
-                    if !why.repeats(of.fault.as_ref()) {
-                        tracing::error!(cluster, %topic, partition, "the copy has stopped: {why}");
-                    }
-                    self.tell_fleet(log, Some(&why.to_string()));
-                    self.has_stopped.store(true, Ordering::Relaxed);
-                    RETRY_STOPPED
-                }
-            };
-            let owner = if of.is_replayed { Owner::Replay } else { Owner::Survey };
-            (of.owner, of.due, of.failures) =
-                (owner, self.now() + pause, of.failures.saturating_add(outcome.is_err().into()));
-            of.fault = outcome.err();
-        });
+        let survey = match &outcome {
+            Ok(()) => &self.due,
+            Err(fault) => {
+                self.report_fault(log, fault);
+                &self.failed
+            }
+        };
+        self.send(log, Event::Returned(outcome));
         self.synchronous.iter().for_each(|(_, marks)| marks.release(log));
         survey.notify_one();
+    }
+
+    fn report_fault(&self, log: &TopicPartition, why: &Fault) {
+        let (cluster, (topic, partition)) = (&*self.target.cluster.name, log);
+        let before = |known: &Partition| (known.keeps_failing(), why.repeats(known.fault.as_ref()));
+        let Some((keeps_failing, is_repeated)) = self.partitions().get(log).map(before) else { return };
+        if why.is_lasting() {
+            if !is_repeated {
+                tracing::error!(cluster, %topic, partition, "the copy has stopped: {why}");
+            }
+            return self.announce(log, Some(&why.to_string()));
+        }
+        tracing::debug!(cluster, %topic, partition, "the copy is retried: {why}");
+        [&self.source, &self.target].iter().for_each(|side| (side.look_up)(std::slice::from_ref(topic)));
+        if keeps_failing {
+            self.note_stuck(log);
+        }
     }
 
     /// Has to be held during a write. It never comes once a switch has begun to read the ends.
@@ -544,23 +538,4 @@ pub(super) fn denied(link: &Link, name: &str) -> Fault {
         "give Pointsman's user Write on the transactional id {name:?} on {}",
         link.target.cluster.name
     ))
-}
-
-/// Frees a large table when clients have gone on.
-pub(super) fn free_later<T: Send + 'static>(table: &mut BTreeMap<TopicPartition, T>) {
-    if table.len() > MANY_PARTITIONS
-        && let Ok(runtime) = Handle::try_current()
-    {
-        let table = std::mem::take(table);
-        runtime.spawn(async move {
-            sleep(OFFSETS_INTERVAL).await;
-            drop(table);
-        });
-    }
-}
-
-impl Drop for Link {
-    fn drop(&mut self) {
-        free_later(&mut self.partitions());
-    }
 }

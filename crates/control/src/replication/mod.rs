@@ -2,6 +2,8 @@
 //!
 //! | file | task |
 //! | --- | --- |
+//! | `table.rs` | owns the state of all partitions (`partition.rs`), which the tasks change by events |
+//! | `exchange.rs` | reports the partitions in trouble to the fleet, and takes in the reports of the others |
 //! | `survey.rs` | runs the state machine of each partition, and carries out its steps. `topics.rs` prepares its topic |
 //! | `lane.rs` | copies partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `driver.rs` | packs and writes batches, for lanes and for `migrate --copy` |
@@ -35,6 +37,7 @@ mod cuts;
 mod deletions;
 pub(crate) mod driver;
 mod ends;
+mod exchange;
 mod former;
 mod journal;
 mod lag;
@@ -54,6 +57,7 @@ pub(crate) mod standby;
 mod supervisor;
 mod survey;
 mod synchronous;
+mod table;
 mod timeouts;
 mod topics;
 pub(crate) mod verify;
@@ -66,15 +70,13 @@ pub(crate) use link::{
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 
-use crate::{
-    clock::Clock,
-    kafka::{Asker, Side},
-};
-use link::Link;
+use crate::kafka::{Asker, Side};
+use link::{Event, Link};
+use partition::FleetEvent;
 use pointsman_core::{
     TopicPartition,
     cluster::{Cluster, LogOffsets},
-    fleet::InUse,
+    fleet::{CopyReport, InUse},
     limits::ENDS_WAIT,
     log::ClusterId,
 };
@@ -114,6 +116,9 @@ impl Copier {
         tasks.spawn(access::run(link.clone()));
         tasks.spawn(lag::run(link.clone()));
         tasks.spawn(supervisor::run(link.clone()));
+        if link.around.facts.is_some() {
+            tasks.spawn(exchange::run(link.clone()));
+        }
         synchronous::start(&link);
         journal::start(&link);
         aborts::start(&link);
@@ -148,17 +153,23 @@ impl Copier {
     pub(crate) fn learn(&self, standby: ClusterId, log: &TopicPartition, why: Option<&str>) {
         match why {
             _ if standby != self.0.target.id => {}
-            Some(why) => self.0.note_stop(log, why),
-            None => self.0.take_over(log),
+            _ if self.0.view().share.leads => self.0.take_over(log),
+            Some(why) => self.0.send(log, Event::Fleet(FleetEvent::Announced(Some(why.into())))),
+            None => {}
         }
+    }
+
+    /// For the report of this instance.
+    pub(crate) fn report(&self) -> Arc<CopyReport> {
+        self.0.report.borrow().clone()
     }
 
     /// Takes a [`Fact::Cut`](pointsman_core::fleet::facts::Fact::Cut). This instance may not have known that leader, or its successor.
     pub(crate) fn learn_cut(&self, active: ClusterId, log: &TopicPartition, first: i64, epoch: i32) {
         let link = &self.0;
         if active == link.source.id && link.log(log).open().first == first {
-            link.edit(log, |known| known.uncut = Some(partition::Uncut { first, epoch }));
-            link.note_difference();
+            link.send(log, Event::Uncut(partition::Uncut { first, epoch }));
+            link.note_cut(log);
             (link.source.look_up)(std::slice::from_ref(&log.0));
         }
     }
@@ -217,16 +228,11 @@ impl Copier {
         self.0.stopped_topics()
     }
 
-    /// Whether it can vouch for a standby that came into sync at this Unix time. A new copier first has to find flaws, and to hear of others.
+    /// Whether it can vouch for a standby that came into sync at this Unix time. A later copier first has to find the flaws.
     pub(crate) fn vouches_since(&self, ms: u64) -> bool {
-        let (link, differed) = (&self.0, self.0.differed_ms.load(Ordering::Relaxed));
-        let is_informed = link.around.clock.unix_ms_at(link.started) <= ms
-            || link.now() >= link.started + lag::JUDGED_AFTER;
-        // A difference that lasts is found again.
-        is_informed
-            && !link.has_covered_stop()
-            && (differed < ms
-                || Duration::from_millis(Clock::unix_ms().saturating_sub(differed)) > lag::JUDGED_AFTER)
+        let link = &self.0;
+        let has_seen_join = link.around.clock.unix_ms_at(link.started) <= ms;
+        (has_seen_join || link.is_informed.load(Ordering::Relaxed)) && !link.has_covered_alarm()
     }
 
     /// Whether a planned switch would have to wait only briefly.

@@ -11,7 +11,7 @@ pub(super) use target::{Transactions, init, send};
 use super::{
     aborts,
     journal::pending,
-    link::{Change, Fault, Link, Owner, Producers, RETRY, Request},
+    link::{Change, Event, Fault, Link, Owner, Producers, RETRY, Request},
     listing,
 };
 use crate::kafka::{Brokers, Cause};
@@ -167,13 +167,8 @@ impl Replayed {
         loop {
             let mut has_all = true;
             for (log, _) in self.tails() {
-                self.link.edit(&log, |partition| {
-                    partition.is_replayed = true;
-                    if partition.owner == Owner::Peer {
-                        partition.owner = Owner::Replay;
-                    }
-                    has_all &= partition.owner == Owner::Replay;
-                });
+                self.link.send(&log, Event::ReplayBegan);
+                has_all &= self.link.partitions().get(&log).is_none_or(|known| known.owner == Owner::Replay);
             }
             if has_all {
                 return;
@@ -210,12 +205,7 @@ impl Replayed {
 impl Drop for Replayed {
     fn drop(&mut self) {
         for (log, _) in self.tails() {
-            self.link.edit(&log, |partition| {
-                partition.is_replayed = false;
-                if partition.owner == Owner::Replay && !self.is_accepted {
-                    (partition.owner, partition.cursor) = (Owner::Survey, None);
-                }
-            });
+            self.link.send(&log, Event::ReplayEnded { is_accepted: self.is_accepted });
         }
         if !self.is_accepted {
             aborts::undo(&self.link, &self.replay);

@@ -8,18 +8,20 @@ mod steps;
 use super::{
     commits,
     lane::Lanes,
-    link::{Change, Fault, Link, Owner, Partition, RETRY, Request, View},
+    link::{Change, Event, Fault, Link, Owner, Partition, RETRY, Request, View},
+    partition::{FleetEvent, SurveyEvent},
     topics::{Settings, Topics},
 };
 use crate::kafka::Brokers;
 use pointsman_core::{
     Now, TopicPartition,
+    fleet::{Duty, Situation},
     log::{self, Deletion, Places, Stage},
 };
 use questions::{Before, Next, Subject};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use tokio::{sync::oneshot, time::sleep};
@@ -78,11 +80,9 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         let leads = link.view().share.leads;
         if !std::mem::replace(&mut has_led, leads) && leads {
             // They may have waited for a leader.
-            for partition in
-                link.partitions().values_mut().filter(|partition| partition.owner == Owner::Survey)
-            {
-                (partition.due, partition.failures) = (Now::ZERO, 0);
-            }
+            link.table.review(link.now(), |_, partition| {
+                (partition.owner == Owner::Survey).then_some(Event::Survey(SurveyEvent::Hurried))
+            });
         }
         if std::mem::replace(&mut was_up, link.is_up()) != was_up {
             // A standby that returns gets its settings before the copy goes on.
@@ -117,26 +117,37 @@ async fn rest(link: &Link, longest: Duration) {
     }
 }
 
+/// Moves partitions between this instance and the others.
+fn review(link: &Link, view: &View) {
+    let (now, mut has_moves) = (link.now(), false);
+    let situation = Situation { leads: view.share.leads, is_up: link.is_up(), is_fenced: view.is_fenced };
+    link.table.review(now, |_, partition| {
+        let Some(next) = partition.custody.next(situation, partition.own_need().is_some()) else {
+            let has_expired = partition.announced.as_ref().is_some_and(|announced| announced.until <= now);
+            return has_expired.then_some(Event::Fleet(FleetEvent::Announced(None)));
+        };
+        has_moves |= partition.owner == Owner::Lane;
+        Some(Event::Fleet(FleetEvent::Reviewed(next)))
+    });
+    link.urgent_checks.fetch_add(has_moves.into(), Ordering::Relaxed);
+    link.table.review(now, |log, partition| assign(link, view, log, partition).map(Event::Survey));
+}
+
 /// Gives a partition to the survey or to another instance, and ends a pause whose cause has passed.
-fn assign(link: &Link, view: &View, log: &TopicPartition, partition: &mut Partition) {
-    let is_own = link.owns(view, log, partition);
-    partition.peers_stop.take_if(|_| is_own);
-    let owner = if is_own || link.needs_check(log) { Owner::Survey } else { Owner::Peer };
-    if owner != partition.owner || (owner == Owner::Peer && partition.due <= link.now()) {
-        partition.peers_stop =
-            partition.need().filter(|_| owner == Owner::Survey && !is_own).map(ToString::to_string);
-        (partition.owner, partition.due) = (owner, Now::ZERO);
-        (partition.cursor, partition.fault, partition.alarm) = (None, None, None);
-    } else if partition.fault.is_some() && partition.has_new_places(&link.log(log), link.target.id) {
+fn assign(link: &Link, view: &View, log: &TopicPartition, partition: &Partition) -> Option<SurveyEvent> {
+    let is_needed = || link.duty(view, log, partition) != Duty::Leave || link.needs_check(log);
+    match (partition.owner, &partition.fault) {
+        (Owner::Peer, _) => is_needed().then_some(SurveyEvent::Claimed),
+        (Owner::Survey, _) if !is_needed() => Some(SurveyEvent::Left),
         // That is what it has waited for. After a long pause, retention could have overtaken the new place too.
-        partition.follow(&link.log(log), link.target.id);
-        partition.fault.take_if(|_| owner == Owner::Peer);
-        (partition.due, partition.failures) = (Now::ZERO, 0);
-    } else if partition.fault.as_ref().is_some_and(Fault::is_transient)
-        && link.source.leader_epoch(log) > partition.tried_epoch
-    {
-        partition.tried_epoch = link.source.leader_epoch(log);
-        (partition.due, partition.failures) = (Now::ZERO, 0);
+        (Owner::Survey, Some(_)) if partition.has_new_places(&link.log(log), link.target.id) => {
+            Some(SurveyEvent::Placed(link.log(log)))
+        }
+        (Owner::Survey, Some(fault)) if fault.is_transient() => {
+            let epoch = link.source.leader_epoch(log);
+            (epoch > partition.tried_epoch).then_some(SurveyEvent::Elected(epoch))
+        }
+        _ => None,
     }
 }
 
@@ -155,22 +166,8 @@ impl Survey {
                 .filter(|_| ((view.wants)(topic) || has_places(topic)) && !view.logs.has_left(topic))
                 .map_or(0, |of| i32::try_from(of.partitions.len()).unwrap_or(0))
         };
-        let mut partitions = link.partitions();
-        partitions.retain(|(topic, index), of| {
-            !matches!(of.owner, Owner::Survey | Owner::Peer) || *index < count(topic)
-        });
-        for topic in topology.topics.keys() {
-            let all = 0..count(topic);
-            if partitions.range((topic.clone(), 0)..(topic.clone(), all.end)).count() < all.len() {
-                all.for_each(|index| _ = partitions.entry((topic.clone(), index)).or_default());
-            }
-        }
-        for (log, of) in
-            partitions.iter_mut().filter(|(_, of)| matches!(of.owner, Owner::Survey | Owner::Peer))
-        {
-            assign(link, &view, log, of);
-        }
-        drop(partitions);
+        link.table.list(topology.topics.keys(), count, link.is_up(), link.now());
+        review(link, &view);
         // What another instance has created, or created again, must not seem deleted.
         if view.up.contains(&link.target.id) {
             let copies = link.target.cluster.topology.load();

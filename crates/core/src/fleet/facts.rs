@@ -72,7 +72,8 @@ pub enum Fact {
     TopicDeleted(Arc<str>, DeletedTopic),
     /// Replication: the active cluster has a new or larger topic, with so many partitions.
     TopicGrown(u16, Arc<str>, usize),
-    /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
+    /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader. It is sent only
+    /// while [reports](super::CopyReport) do not reach all instances.
     CopyWaits(ClusterPartition, Option<Box<str>>),
     /// Replication: the active cluster has cut a log before the open span that begins at this number, after this leader epoch.
     Cut(ClusterPartition, i64, i32),

@@ -15,6 +15,7 @@
 mod activity;
 mod admission;
 pub mod channel;
+mod copy_report;
 mod decider;
 mod digests;
 pub mod facts;
@@ -29,14 +30,17 @@ mod slots;
 mod tests;
 
 pub use activity::{Activity, Copying, InUse};
-pub use decider::{Assignment, Case, Checker, Inquiry, Reach, Verdict};
+pub use copy_report::{CopyReport, PartitionSet};
+pub use decider::{
+    Assignment, Case, Checker, CopyId, Custody, Duty, Inquiry, Others, Reach, Remark, Situation, Verdict,
+};
 pub use digests::{DifferingPart, Digests};
 pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
 pub use report::{
-    Answer, AvailabilityVote, ChainReport, ChainVerdict, Contact, Finding, Forwarded, Outcome, Progress,
-    Report, RoutingReport, Vote,
+    Answer, AvailabilityVote, ChainReport, ChainVerdict, Contact, Copiers, Finding, Forwarded, Outcome,
+    Progress, Report, RoutingReport, Vote,
 };
 pub use roster::{Basis, Peer, PeerId, PeerSet, Roster, RosterChange};
 pub use slots::deal;

@@ -4,6 +4,7 @@
 
 use super::{
     activity::InUse,
+    copy_report::CopyReport,
     digests::Digests,
     roster::{Peer, PeerId},
 };
@@ -76,6 +77,9 @@ pub struct Report {
     pub journals: Vec<Arc<str>>,
     /// The chains on which it has `replication: asynchronous`; `None`: its release cannot read a state with copies.
     pub copies: Option<Vec<Arc<str>>>,
+    /// Its copiers, by chain and standby; `None`: its release sends their troubles as facts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copiers: Option<BTreeMap<Arc<str>, Copiers>>,
     /// The scope of `replication: synchronous` on each chain that has it; `None`: its release cannot read a state with that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub synchronous: Option<BTreeMap<Arc<str>, u32>>,
@@ -91,6 +95,9 @@ pub struct Report {
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub migrations: serde_json::Value,
 }
+
+/// The copiers of one chain, by standby.
+pub type Copiers = BTreeMap<Arc<str>, Arc<CopyReport>>;
 
 /// An instance's vote on the routing of a virtual cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -62,6 +62,10 @@ pub const SYNC_TIMEOUTS: std::ops::RangeInclusive<Duration> =
 pub const SYNC_DECISION: Duration = Duration::from_secs(10);
 /// An instance whose probes have not ended so long after a check has missed that cluster. By then the waiting clients retry anyway.
 pub const CHECK_WAIT: Duration = SYNC_DECISION;
+/// Hashes in each of the three sets of partitions that an instance reports for a standby. At 11 bytes of JSON each, a set has under 6 KB.
+pub const REPORTED_PARTITIONS: usize = 512;
+/// Topics in each of its lists. With names of 249 bytes and reasons of 1,000 characters, the longest list has about 20 KB.
+pub const REPORTED_TOPICS: usize = 16;
 /// After this time a Fetch is answered with the records that are copied. Most consumers allow a broker as much.
 pub const SYNC_FETCH: Duration = Duration::from_millis(500);
 /// The same if it has only records of open transactions. Its other partitions wait meanwhile.

@@ -1,6 +1,9 @@
 //! Which standbys of a chain with `replication: synchronous` are in sync.
 
-use super::complaints::{Complaint, Complaints};
+use super::{
+    complaints::{Complaint, Complaints},
+    objections::Objections,
+};
 use crate::clock::Clock;
 use pointsman_core::{
     config::CopyConfig,
@@ -25,6 +28,8 @@ pub(crate) struct SyncSet {
     pub(crate) confirming: Vec<(u64, oneshot::Sender<u64>)>,
     /// Waits whose cause is not known yet.
     pub(crate) complaints: Complaints,
+    /// This instance's votes that are not decided yet.
+    pub(crate) objections: Objections,
     /// Standbys that have to leave, with the reason. One that was reported for another term does not.
     pub(crate) behind: BTreeMap<(ClusterId, u32), String>,
     /// The same for single topics.

@@ -27,7 +27,10 @@ use super::{
     context::Local,
     events::Event,
     membership::{Commands, Figures, Fleet, FleetEffect, MigrationNotes, TrafficNotes, VerdictNotes},
-    one_log::{copiers::topics_in_use, synchronous::transactional_topics},
+    one_log::{
+        copiers::{copier_reports, topics_in_use},
+        synchronous::transactional_topics,
+    },
     peering::Peering,
     relay::Relay,
     routing_notes::RoutingNotes,
@@ -377,6 +380,7 @@ impl Fleet {
                     .map(|chain| chain.id.name().into())
                     .collect(),
             ),
+            copiers: Some(copier_reports(local)),
             synchronous: Some(
                 local
                     .chains

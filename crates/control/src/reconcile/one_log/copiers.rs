@@ -17,7 +17,7 @@ use pointsman_core::{
     Now,
     cluster::{health::Standing, topology::is_cluster_local},
     config::{ClusterAccess, Replication},
-    fleet::{InUse, Permission, Report},
+    fleet::{Copiers, CopyId, InUse, Others, Permission, Report},
     log::{ClusterId, Logs, Rule},
 };
 use std::{collections::BTreeMap, future::Future, sync::Arc};
@@ -242,6 +242,17 @@ impl Chain {
         others.chain([member.name()]).filter(|name| !idle.contains(name)).cloned().collect()
     }
 
+    /// What the other instances report of their copies to each cluster.
+    fn other_copiers(&self, cx: &Context<'_>) -> BTreeMap<ClusterId, Others> {
+        let of_standby = |standby: &Arc<str>| {
+            let leader = cx.fleet?.member.leader().map(|leader| &*leader.instance);
+            let copy = CopyId { chain: self.id.name(), standby, term: self.machine.term() };
+            let others = Others::of(cx.others(), copy, leader, &self.assigned_copiers(cx, standby));
+            Some((self.one_log.as_ref()?.id(standby)?, others))
+        };
+        self.clusters.iter().filter_map(of_standby).collect()
+    }
+
     pub(in super::super) fn on_copier_request(&mut self, cx: &Context<'_>, mut request: Request) -> Effects {
         if let Request::Deleted(_, done) = &mut request {
             // No instance may take the next topic of that name for the former one. The copier asks again.
@@ -344,6 +355,8 @@ impl Chain {
         let serving = self.clusters.iter().filter(|name| self.serves_others(cx, name));
         Some(View {
             share: self.share(cx, &published.logs)?,
+            others: self.other_copiers(cx),
+            is_fenced: self.machine.active().is_none(),
             clusters: published.clusters.clone(),
             sides: self.sides(cx).collect(),
             logs: published.logs.clone(),
@@ -434,6 +447,16 @@ pub(in super::super) fn end_fenced_copies(
             writes.wait().await;
         }
     }
+}
+
+/// See [`Report::copiers`].
+pub(in super::super) fn copier_reports(local: &Local<'_>) -> BTreeMap<Arc<str>, Copiers> {
+    let report = |copier: &Copier| (copier.clusters()[1].name.clone(), copier.report());
+    let of_chain = |chain: &Chain| {
+        let running = &chain.one_log.as_ref()?.copiers.running;
+        (!running.is_empty()).then(|| (chain.id.name().into(), running.iter().map(report).collect()))
+    };
+    local.chains.iter().filter_map(of_chain).collect()
 }
 
 /// See [`Report::in_use`].

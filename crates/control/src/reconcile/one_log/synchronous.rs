@@ -181,7 +181,9 @@ impl Chain {
         };
         let protects = |name: &Arc<str>| {
             let both = self.in_sync_since(name).zip(logs.copiers.to(name));
-            both.is_some_and(|(since, copier)| copier.vouches_since(since) && !is_flawed(copier))
+            let has_objection = logs.id(name).is_some_and(|standby| logs.sync.objections.has(standby));
+            !has_objection
+                && both.is_some_and(|(since, copier)| copier.vouches_since(since) && !is_flawed(copier))
         };
         Some(Protection {
             protected: self.clusters.iter().any(protects) && logs.sync.members.unprotected().next().is_none(),
@@ -221,9 +223,14 @@ impl Chain {
         let scope = self
             .synchronous_scope()
             .filter(|_| !follows && self.may_change_set() && self.machine.term() == term);
-        let Self { id, one_log: Some(logs), .. } = self else { return Effects::NONE };
+        let Self { id, machine, one_log: Some(logs), .. } = self else { return Effects::NONE };
         let (journal, name) = (logs.journal().filter(|_| follows), logs.name(standby));
         let (vote, generation) = (logs.without_uncopied(vote), cx.decisions.generation + 1);
+        let members = &logs.sync.members;
+        if let Some(since) = members.since(standby, Some(members.scope())).filter(|_| machine.term() == term)
+        {
+            logs.sync.objections.note(standby, (term, since), &vote, cx.now());
+        }
         let ballot = Ballot {
             names: [id.name(), &*name],
             standby,
@@ -255,6 +262,7 @@ impl Chain {
     /// In each round: lets standbys leave, and carries out what has been stored.
     pub(in super::super) fn check_in_sync(&mut self, cx: &Context<'_>) -> Effects {
         self.note_out_of_sync();
+        self.repeat_objections(cx);
         if let Some(logs) = &self.one_log {
             cx.others().for_each(|(_, report)| logs.sync.transactional.learn(&report.transactional));
         }
@@ -264,6 +272,14 @@ impl Chain {
         let has_left = logs.sync.members.note_stored(cx.decisions.stored);
         logs.sync.confirm(|generation| cx.is_confirmed(generation));
         Effects::when(has_left || has_changed, [Effect::PublishNext]).then(SyncCall::Shrink)
+    }
+
+    fn repeat_objections(&mut self, cx: &Context<'_>) {
+        let (term, Some(logs)) = (self.machine.term(), &mut self.one_log) else { return };
+        for (standby, vote) in logs.sync.objections.review(&logs.sync.members, term, cx.now()) {
+            // Such a vote has its effects only when the set shrinks.
+            let _ = self.on_vote(cx, term, standby, vote);
+        }
     }
 
     /// On the leader: takes the topics and then the standbys that are behind out of sync.

@@ -39,7 +39,6 @@ async fn read(link: &Link, index: &mut Partition) -> Result<std::convert::Infall
     let shared = &link.journal;
     let loaded = if index.is_missing().await? { Journal::default() } else { index.load().await? };
     if loaded.next < shared.known.send_replace(loaded.clone()).next {
-        link.note_difference();
         link.vote(Vote::Behind("it has lost a part of its journal".into()));
     }
     loop {

@@ -88,7 +88,6 @@ fn report(link: &Link, fault: Fault, is_lasting: bool, is_of_probe: bool) {
     } else if is_of_probe {
         link.journal.is_possible.send_replace(Some(false));
     } else {
-        link.note_difference();
         return link.vote(Vote::Behind(why));
     }
     if !was_reported && (link.has_manifests || !link.has_journal()) {

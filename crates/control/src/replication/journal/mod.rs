@@ -22,7 +22,12 @@ pub(crate) use recovery::{Recovered, Recovery};
 
 use super::link::Link;
 use pointsman_core::{TopicPartition, log::journal::Manifest};
-use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 /// The longest wait of a Fetch, and of a task without work.
 pub(super) const IDLE: Duration = Duration::from_millis(250);
@@ -39,6 +44,12 @@ pub(super) fn start(link: &Arc<Link>) {
 impl Link {
     pub(super) fn has_journal(&self) -> bool {
         self.has_manifests || self.synchronous.as_ref().is_some_and(|(first, _)| first.has_journal())
+    }
+
+    /// Whether this copier is to write a synchronous journal, and has not found it whole yet.
+    pub(super) fn has_unchecked_journal(&self) -> bool {
+        let is_writer = !self.has_manifests && self.has_journal() && self.view().share.leads;
+        is_writer && !self.journal.is_checked.load(Ordering::Relaxed)
     }
 
     /// Whether the leader copies a topic once it has had a transaction, and a journal takes it in.

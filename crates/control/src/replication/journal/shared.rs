@@ -3,7 +3,10 @@
 use pointsman_core::{TopicPartition, log::journal::Journal};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
 };
 use tokio::sync::{Notify, watch};
 
@@ -14,6 +17,8 @@ pub(in crate::replication) struct Shared {
     /// Why it cannot be written.
     pub(in crate::replication) fault: watch::Sender<Option<String>>,
     pub(super) is_possible: watch::Sender<Option<bool>>,
+    /// The writer of this copier has found a synchronous journal whole.
+    pub(super) is_checked: AtomicBool,
     pub(super) round: watch::Sender<Round>,
     /// The groups whose offsets were copied since the last seal, each with [`Journal::next`] before that.
     pub(super) paid: watch::Sender<BTreeMap<Arc<str>, i64>>,

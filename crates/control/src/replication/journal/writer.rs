@@ -130,6 +130,7 @@ impl Writer {
                 tokio::join!(Box::pin(self.round_by_manifests()), sleep(LINGER)).0?;
             } else {
                 link.journal.read(|journal| self.check(journal))?;
+                link.journal.is_checked.store(true, Ordering::Relaxed);
                 Box::pin(self.round()).await?;
             }
             if !has_coordinators && link.around.transactional.revision() > 0 {
@@ -155,7 +156,6 @@ impl Writer {
         }) {
             return Err(Fault::lasting(why.clone()));
         } else if !refused.is_empty() {
-            self.link.note_difference();
             self.link.vote(crate::replication::link::Vote::TopicsBehind(refused));
         }
         let why = match self.link.is_in_sync() {

@@ -3,7 +3,10 @@
 use super::Survey;
 use crate::{
     clock::Clock,
-    replication::link::{Fault, Link},
+    replication::{
+        link::{Event, Fault, Link},
+        partition::SurveyEvent,
+    },
 };
 use pointsman_core::{
     Now, TopicPartition,
@@ -37,9 +40,9 @@ pub(super) enum Next {
 
 impl Before {
     pub(super) fn of(link: &Link, key: &TopicPartition) -> Self {
-        let seen = link.partitions().get_mut(key).and_then(|partition| partition.seen_epoch.take());
-        let epoch = link.source.leader_epoch(key).max(seen.unwrap_or(-1));
-        link.edit(key, |partition| partition.tried_epoch = epoch);
+        let known = link.source.leader_epoch(key);
+        link.send(key, Event::Survey(SurveyEvent::Began(known)));
+        let epoch = link.partitions().get(key).map_or(known, |partition| partition.tried_epoch);
         let marks = link.synchronous.as_ref().zip(link.topic_ids(&key.0));
         Self { epoch, mark: marks.map_or(-1, |((_, marks), ids)| marks.relied_on(&(key.clone(), ids[0]))) }
     }
@@ -58,7 +61,7 @@ impl Subject {
         let (topic, index) = key;
         let ids = link.topic_ids(topic).ok_or_else(|| Fault::transient("the topic was created again"))?;
         let log = link.log(key);
-        link.edit(key, |known| known.follow(&log, link.target.id));
+        link.send(key, Event::Survey(SurveyEvent::Read(log.clone())));
         let (view, known) = (link.view(), link.partitions().get(key).cloned().unwrap_or_default());
         let left = view.left_ms.iter().find(|(id, _)| *id == link.target.id);
         let facts = Facts {

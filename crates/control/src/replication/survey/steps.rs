@@ -6,13 +6,14 @@ use crate::{
     replication::{
         cuts,
         lane::{Checked, Copying, FIRST_IDLE_AFTER},
-        link::{Change, Fault, Link, Request, Vote},
-        partition::{Order, Owner},
+        link::{Change, Event, Fault, Link, Request, Vote},
+        partition::{Order, SurveyEvent},
         topics::Settings,
     },
 };
 use pointsman_core::{
-    Now, TopicPartition,
+    Now,
+    fleet::Duty,
     log::{
         OPEN, Places, Span,
         copy::{Cursor, Packing},
@@ -32,14 +33,14 @@ impl Survey {
             return Err(Fault::transient("the topic was created again"));
         }
         let is_whole = facts.places().is_some_and(|places| places.is_whole);
-        link.edit(key, |partition| partition.memory.note_step(is_whole, facts.is_copy_empty(), link.now()));
-        raise_alarm(&link, subject, &step);
+        let (is_empty, alarm) = (facts.is_copy_empty(), raise_alarm(&link, subject, &step));
+        link.send(key, Event::Survey(SurveyEvent::Decided { is_whole, is_empty, alarm }));
         check_mark(&link, subject, &step);
         match step {
             Step::Halt(halt) => return Err(fault(&link, subject, halt)),
             Step::Copy { cursor, rest, is_old, .. } => self.copy(subject, (cursor, rest), is_old).await?,
             _ if !link.view().share.leads => {
-                link.tell_fleet(key, None);
+                link.note_stuck(key);
                 return Err(Fault::transient("the leader has to store a new place"));
             }
             Step::Store { places, kept, cause } => {
@@ -47,7 +48,7 @@ impl Survey {
                     cuts::exclude_at(&link, &mut self.source, key, number).await?;
                 }
                 cause.inspect(|cause| report(&link, subject, *cause));
-                link.edit(key, |partition| (partition.cursor, partition.taken_until) = (None, Now::ZERO));
+                link.send(key, Event::Survey(SurveyEvent::Stores));
                 let (log, before) = (key.clone(), facts.log.clone());
                 return Ok(Some(Change {
                     log,
@@ -64,7 +65,7 @@ impl Survey {
                     && tombstones.is_some_and(|kept| has_outlasted(&link, facts, kept));
                 let is_last = (place.cluster, place.end) == (facts.standby, facts.target.end);
                 let log_end = is_last.then(|| facts.log.open().number(facts.source.end));
-                let order = Some(Box::new(Order {
+                let order = Box::new(Order {
                     place,
                     tail,
                     is_table,
@@ -73,12 +74,12 @@ impl Survey {
                     left_ms: facts.left_ms,
                     batch_bytes,
                     log_end,
-                }));
-                link.edit(key, |partition| (partition.owner, partition.order) = (Owner::Late, order));
+                });
+                link.send(key, Event::Survey(SurveyEvent::Delivers(order)));
                 link.late.notify_one();
             }
             Step::Audit => {
-                link.edit(key, |partition| partition.owner = Owner::Audit);
+                link.send(key, Event::Survey(SurveyEvent::Audits));
                 link.audits.notify_one();
             }
         }
@@ -102,9 +103,11 @@ impl Survey {
         }
         if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| facts.is_synchronous) {
             marks.note_check(&(key.clone(), ids[0]), before.epoch);
-            if leave_to_peer(&link, key) {
-                return Ok(());
-            }
+        }
+        let view = link.view();
+        if link.partitions().get(key).is_some_and(|known| link.duty(&view, key, known) != Duty::Copy) {
+            link.send(key, Event::Survey(SurveyEvent::Checked));
+            return Ok(());
         }
         let settings = self.configure(&key.0, Now::ZERO).await?;
         let (policy, is_whole) = (settings.policy(), facts.places().is_some_and(|places| places.is_whole));
@@ -124,22 +127,8 @@ impl Survey {
             idle_after: FIRST_IDLE_AFTER,
             is_synchronous: is_whole && facts.is_synchronous,
         };
-        link.edit(key, |partition| partition.memory.checked_start = facts.target.start);
         self.lanes.add(&link, key, copying)
     }
-}
-
-/// Returns whether another instance copies a partition, so that this one has only checked it. An alarm stands until that one repeats it.
-fn leave_to_peer(link: &Link, key: &TopicPartition) -> bool {
-    let (view, mut partitions) = (link.view(), link.partitions());
-    let Some(partition) = partitions.get_mut(key).filter(|known| !link.owns(&view, key, known)) else {
-        return false;
-    };
-    (partition.owner, partition.cursor, partition.fault, partition.failures) = (Owner::Peer, None, None, 0);
-    let alarm = partition.alarm.take().or(partition.peers_stop.take());
-    drop(partitions);
-    alarm.inspect(|why| link.note_stop(key, why));
-    true
 }
 
 /// Whether the active cluster has all of a log, and has gone on without the standby's tail for so long.
@@ -150,12 +139,8 @@ fn has_outlasted(link: &Link, facts: &Facts, time: Duration) -> bool {
 }
 
 /// An alarm stands while the work goes on, and ends only with a step that no longer finds its cause.
-fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
-    let Some((before, failures)) =
-        link.partitions().get(key).map(|known| (known.alarm.clone(), known.failures))
-    else {
-        return;
-    };
+fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) -> Option<String> {
+    let (before, failures) = link.partitions().get(key).map(|known| (known.alarm.clone(), known.failures))?;
     let cluster = &*link.target.cluster.name;
     let alarm = match step {
         Step::Halt(halt @ Halt::DirectWriter) => Some(halt.to_string()),
@@ -176,9 +161,9 @@ fn raise_alarm(link: &Link, Subject { key, .. }: &Subject, step: &Step) {
         if alarm != before {
             tracing::error!(cluster, topic = &*key.0, partition = key.1, "the copy needs an operator: {why}");
         }
-        link.tell_fleet(key, Some(why));
+        link.announce(key, Some(why));
     }
-    link.set_alarm(key, alarm);
+    alarm
 }
 
 /// A standby is not in sync if it has less than answers have relied on.
@@ -190,7 +175,6 @@ fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &
     };
     if let Some((synchronous, marks)) = link.synchronous.as_ref().filter(|_| proved < before.mark) {
         marks.forget(|(partition, _)| partition == key);
-        link.note_difference();
         let why =
             format!("partition {} of topic {}: the clusters differ from offset {proved} on", key.1, key.0);
         (link.around.ask)(Request::Vote(

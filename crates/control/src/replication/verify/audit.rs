@@ -1,7 +1,7 @@
 //! Carries out each [`Step::Audit`](pointsman_core::log::standby::Step::Audit), one partition at a time.
 
 use super::{compare::Outcome, partitions::Comparer};
-use crate::replication::link::{Link, Owner};
+use crate::replication::link::{Event, Link, Owner};
 use std::sync::Arc;
 
 pub(in crate::replication) async fn run(link: Arc<Link>) {
@@ -16,10 +16,11 @@ pub(in crate::replication) async fn run(link: Arc<Link>) {
         let mut comparer = Comparer::new(&link);
         for key in due {
             let outcome = comparer.audit(&key).await.map(|outcome| {
-                let is_sound = matches!(outcome, Outcome::Equal(_));
-                link.edit(&key, |partition| partition.memory.note_audit(is_sound, link.now()));
+                link.send(&key, Event::Audited(matches!(outcome, Outcome::Equal(_))));
             });
-            link.take_over(&key);
+            if link.view().share.leads {
+                link.take_over(&key);
+            }
             link.give_back(&key, outcome);
         }
     }

@@ -10,6 +10,7 @@
 //!
 //! An instance *misses* a cluster if its probes fail. It is *cut off* if another instance reaches that cluster. A cluster that fails for all cuts nobody off.
 //! Only the leader makes findings (`check.rs`), and only it takes a standby out of sync for a wait (`inquiry.rs`).
+//! It also gets each single partition that its copier cannot continue (`custody.rs`), by the reports in `copies.rs`.
 //!
 //! Each instance writes a *report* to etcd, and a *view* is one reading of all reports. This file has what follows from a view, so all instances
 //! compute the same. An instance *steps aside* by closing the connections of its clients. A standby's states are in
@@ -17,12 +18,16 @@
 
 mod assignment;
 mod check;
+mod copies;
+mod custody;
 mod inquiry;
 #[cfg(test)]
 mod tests;
 
 pub use assignment::Assignment;
 pub use check::Checker;
+pub use copies::{CopyId, Others, Remark};
+pub use custody::{Custody, Duty, Situation};
 pub use inquiry::{Case, Inquiry, Verdict};
 
 use super::report::{Contact, Finding, Report};

@@ -1,0 +1,27 @@
+//! In a fleet: keeps the report of this copier current, and gives its partitions those of the other instances.
+
+use super::link::{Link, RETRY, View};
+use std::sync::{Arc, atomic::Ordering};
+use tokio::time::sleep;
+
+pub(super) async fn run(link: Arc<Link>) {
+    let (mut views, standby) = (link.around.view.clone(), link.target.id);
+    loop {
+        let view = link.view();
+        let (others, leads) = (view.others(standby), view.share.leads);
+        if link.table.hear(&others, leads, link.now()) {
+            link.urgent_checks.fetch_add(1, Ordering::Relaxed);
+            link.due.notify_one();
+        }
+        link.report.send_replace(Arc::new(link.table.report(link.term())));
+        drop(view);
+        // Each turn visits all partitions.
+        sleep(RETRY).await;
+        let differs = |view: &Arc<View>| view.share.leads != leads || view.others(standby) != others;
+        let has_changed = async { views.wait_for(differs).await.is_ok() };
+        tokio::select! {
+            () = link.table.news.notified() => {}
+            is_open = has_changed => if !is_open { return },
+        }
+    }
+}

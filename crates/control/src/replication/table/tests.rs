@@ -1,0 +1,93 @@
+//! The tables of a leader and a follower, which exchange reports without any I/O.
+
+use super::*;
+use crate::{
+    kafka::Fault,
+    replication::partition::{LaneEvent, SurveyEvent},
+};
+use pointsman_core::{
+    fleet::{CopyId, Report},
+    log::copy::Cursor,
+};
+
+const NOW: Now = Now::ZERO;
+const CURSOR: Cursor = Cursor { offset: 0, run: None, shift: 0 };
+
+fn orders() -> TopicPartition {
+    ("orders".into(), 0)
+}
+
+fn table(leads: bool) -> Partitions {
+    let table = Partitions::new(ClusterId(1), Others::default(), leads);
+    table.list([&orders().0].into_iter(), |_| 1, true, NOW);
+    table
+}
+
+/// `to` reads the report of `from`.
+fn pass(from: &Partitions, to: &Partitions) {
+    let (name, leads) = (Arc::from("other"), to.lock().leads);
+    let copiers = [("main".into(), [("west".into(), Arc::new(from.report(1)))].into())].into();
+    let report = Report { copies: Some(vec!["main".into()]), copiers: Some(copiers), ..Report::default() };
+    let (copy, leader) =
+        (CopyId { chain: "main", standby: "west", term: 1 }, if leads { "own" } else { "other" });
+    let others = Others::of([(&name, &report)].into_iter(), copy, Some(leader), std::slice::from_ref(&name));
+    to.hear(&others, leads, NOW);
+}
+
+#[test]
+fn a_follower_doubts_a_topic_until_the_leader_has_audited_it() {
+    let (leader, follower) = (table(true), table(false));
+    follower.doubt(&orders().0, NOW);
+    pass(&follower, &leader);
+    pass(&leader, &follower);
+    assert!(leader.read()[&orders()].memory.needs_audit && follower.read().is_unaudited("orders"));
+
+    leader.send(&orders(), Event::Audited(true), NOW);
+    pass(&follower, &leader);
+    pass(&leader, &follower);
+
+    assert!(!leader.read()[&orders()].memory.needs_audit && !follower.read().is_unaudited("orders"));
+}
+
+#[test]
+fn a_leader_that_steps_down_passes_its_audits_on() {
+    let (former, next) = (table(true), table(true));
+    former.doubt(&orders().0, NOW);
+
+    former.hear(&Others::default(), false, NOW);
+    pass(&former, &next);
+
+    assert!(next.read()[&orders()].memory.needs_audit && former.read().is_unaudited("orders"));
+}
+
+#[test]
+fn a_new_copier_knows_a_stop_from_its_first_report_and_for_as_long_as_it_lasts() {
+    let (leader, follower) = (table(true), table(false));
+    leader.send(&orders(), Event::Returned(Err(Fault::lasting("give it Write"))), NOW);
+
+    pass(&leader, &follower);
+
+    let reason = || follower.read_alarms().and_then(|all| all[&orders()].reason());
+    assert_eq!(reason().as_deref(), Some("give it Write"));
+    leader.send(&orders(), Event::Lane(LaneEvent::Advanced(CURSOR)), NOW);
+    pass(&leader, &follower);
+    assert_eq!(reason(), None);
+}
+
+#[test]
+fn the_leader_is_informed_only_when_it_has_tried_what_a_follower_cannot_copy() {
+    let (leader, follower) = (table(true), table(false));
+    leader.send(&orders(), Event::Survey(SurveyEvent::Left), NOW);
+    let is_informed = || {
+        pass(&follower, &leader);
+        leader.read().are_all_tried()
+    };
+    assert!(!is_informed());
+    follower.send(&orders(), Event::Returned(Err(Fault::lasting("give it Write"))), NOW);
+    assert!(!is_informed());
+
+    leader.send(&orders(), Event::Survey(SurveyEvent::Claimed), NOW);
+    leader.send(&orders(), Event::Returned(Err(Fault::lasting("give it Write"))), NOW);
+
+    assert!(is_informed());
+}
