@@ -211,7 +211,7 @@ impl Follower {
                 None => {}
             }
         }
-        done.extend(write_each(target, link, writes).await);
+        done.extend(write_each(target, || link.begin_write(), writes).await);
         for plan in plans.iter().filter(|plan| done.contains(plan.group)) {
             let known = groups.entry(plan.group.into()).or_default();
             Turn { plan, known, source, target, corrected, postponed: BTreeMap::new() }

@@ -1,4 +1,4 @@
-//! What the client decides without a connection.
+//! What the client decides, and how it ends a connection.
 
 use super::*;
 use crate::kafka::CallError;
@@ -12,10 +12,15 @@ use pointsman_core::{
     limits::COPY_REQUEST,
     support::error::TOPIC_AUTHORIZATION_FAILED,
 };
+use pointsman_sandbox::ClusterSpec;
 use pointsman_socket::Dialer;
 use pointsman_wire::ApiKey;
-use std::{collections::BTreeMap, future::pending, sync::Arc, time::Duration};
-use tokio::time::Instant;
+use std::{collections::BTreeMap, future::pending, io::ErrorKind, sync::Arc, time::Duration};
+use tokio::{
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream},
+    time::Instant,
+};
 
 /// Brokers 1 to 3. The partitions of `orders` have the leaders 2, 1, none and 2.
 fn side(controller: Option<i32>) -> Side {
@@ -29,6 +34,19 @@ fn side(controller: Option<i32>) -> Side {
         .merge(&Observation { cluster_id: None, controller, brokers, topics, all_topics: true }, Now::ZERO);
     let cluster = Cluster { name: "east".into(), bootstrap: Vec::new(), topology, ends: Arc::default() };
     Side::detached(cluster.into(), Dialer::default())
+}
+
+impl Side {
+    /// A cluster whose only broker has this node id and local port.
+    pub(crate) fn of_one_broker(node: i32, port: u16) -> Self {
+        let (brokers, topics) = (vec![(node, Address { host: "127.0.0.1".into(), port }, None)], Vec::new());
+        let topology = Arc::new(TopologyCell::default());
+        let observed =
+            Observation { cluster_id: None, controller: Some(node), brokers, topics, all_topics: true };
+        topology.merge(&observed, Now::ZERO);
+        let cluster = Cluster { name: "east".into(), bootstrap: Vec::new(), topology, ends: Arc::default() };
+        Self::detached(cluster.into(), Dialer::default())
+    }
 }
 
 fn orders(index: i32) -> TopicPartition {
@@ -135,4 +153,20 @@ async fn a_slow_broker_delays_no_other() {
         });
     let first = within(Duration::from_secs(1), async { Ok(calls.next().await) }).await;
     assert!(matches!(first, Ok(Some(Ok(2)))), "{first:?}");
+}
+
+#[tokio::test]
+async fn a_failed_exchange_resets_its_connection() {
+    let cluster = pointsman_sandbox::Cluster::start(ClusterSpec::new("east", 1)).await.expect("a sandbox");
+    let relay = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let mut brokers = Brokers::new(&Side::of_one_broker(0, relay.local_addr().expect("an address").port()));
+    let relayed = async {
+        let (mut client, _) = relay.accept().await?;
+        copy_bidirectional(&mut client, &mut TcpStream::connect(cluster.addresses()[0]).await?).await
+    };
+
+    let (_, ended) =
+        tokio::join!(brokers.exchange::<(), _>(0, |_| async { Err(CallError::Refused) }), relayed);
+
+    assert_eq!(ended.map_err(|error| error.kind()), Err(ErrorKind::ConnectionReset));
 }

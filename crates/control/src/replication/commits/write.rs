@@ -44,16 +44,17 @@ pub(super) async fn write(
 }
 
 /// Writes the commits of many groups without a member's name. Returns the groups whose coordinator has taken them.
-pub(super) async fn write_each(
+/// `begin_write`: see [`Link::begin_write`].
+pub(super) async fn write_each<F: Future>(
     coordinators: &mut Coordinators,
-    link: &Link,
+    begin_write: impl Fn() -> F,
     commits: ByGroup<Commits>,
 ) -> Vec<Arc<str>> {
     let mut taken = Vec::new();
     for round in rounds(commits, |group| coordinators.node(group)) {
         // A login can take longer than the permit lasts.
         let Ok(round) = coordinators.connect(round).await else { break };
-        let _writing = link.begin_write().await;
+        let _writing = begin_write().await;
         let Ok(answers) = coordinators.call(Call::Write, round).await else { break };
         taken.extend(answers.into_iter().filter_map(|(group, answer)| answer.is_ok().then_some(group)));
     }
@@ -76,6 +77,39 @@ fn rounds<T>(groups: ByGroup<T>, node: impl Fn(&str) -> Option<i32>) -> Vec<ByGr
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kafka::Side;
+    use pointsman_core::limits::COPY_REQUEST;
+    use pointsman_sandbox::{Action, Cluster, ClusterSpec, Injected};
+    use pointsman_wire::ApiKey;
+    use std::cell::Cell;
+    use tokio::time::timeout;
+
+    #[tokio::test]
+    async fn each_round_gets_its_permit_when_it_has_its_connections() {
+        let (spec, permits) = (ClusterSpec::new("east", 1), Cell::new(0));
+        let node = spec.base_node_id;
+        let cluster = Cluster::start(spec).await.expect("a sandbox");
+        cluster.create_topic("orders", 1, 1, &[]).expect("a topic");
+        let mut coordinators = Coordinators::new(&Side::of_one_broker(node, cluster.addresses()[0].port()));
+        let commits = Commits::from([(("orders".into(), 0), Commit { offset: 5, metadata: String::new() })]);
+        let groups = ByGroup::from_iter((0..=AT_ONCE).map(|at| (format!("g{at}").into(), commits.clone())));
+        // A cluster creates its log of offsets at the first question.
+        let known = async {
+            for group in groups.keys() {
+                while coordinators.committed(group).await.is_err() {}
+            }
+        };
+        timeout(COPY_REQUEST, known).await.expect("each group has a coordinator");
+        let refuse_new_connections = || async {
+            permits.set(permits.get() + 1);
+            let (api, action) = (ApiKey::API_VERSIONS.0, Action::Close);
+            cluster.inject(Injected { api, broker: None, times: usize::MAX, action });
+        };
+
+        let taken = write_each(&mut coordinators, refuse_new_connections, groups).await;
+
+        assert_eq!((taken.len(), permits.get()), (AT_ONCE + 1, 2));
+    }
 
     #[test]
     fn coordinators_share_a_round_and_none_gets_too_much_in_it() {
