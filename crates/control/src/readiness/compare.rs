@@ -5,8 +5,8 @@ use super::{
     inspect::Seen,
     kinds::{
         COPIER_RIGHTS, COPY_INCOMPLETE, FEW_REPLICAS, HARMFUL_SETTINGS, HIDDEN_SETTINGS, INHERITED_DEFAULTS,
-        LEADERLESS, NOT_VISIBLE, PRODUCE, RENAMED, RIGHTS, SAME_CLUSTER, SETTINGS, TOPICS,
-        UNEXPLAINED_OVERRIDES, UNUSED_TOPICS, WITHHELD_SETTINGS,
+        LEADERLESS, NOT_VISIBLE, PRODUCE, RENAMED, RIGHTS, SAME_CLUSTER, SETTINGS, SHORT_TRANSACTIONS,
+        TOPICS, UNEXPLAINED_OVERRIDES, UNUSED_TOPICS, WITHHELD_SETTINGS,
     },
     scope::{Member, Memory, Scope},
 };
@@ -127,7 +127,7 @@ impl Pair<'_> {
             .flatten()
             .chain([self.copies()])
             .chain(self.settings())
-            .chain([self.produce(), self.renamed()])
+            .chain([self.transactions(), self.produce(), self.renamed()])
             .flatten()
             .chain(self.other_rights())
             .collect()
@@ -253,6 +253,15 @@ impl Pair<'_> {
     fn lacking(&self, right: &str, noun: &str, names: &[&str]) -> Option<Finding> {
         let name = self.standby.name();
         Some(RIGHTS.found(name, &format!("{name}: {}", rights::lacking(right, noun, names)?)))
+    }
+
+    fn transactions(&self) -> Option<Finding> {
+        let (name, key) = (self.standby.name(), coordinators::LONGEST_TRANSACTION);
+        let (expected, found) =
+            self.active.seen.longest_transaction.zip(self.standby.seen.longest_transaction)?;
+        (found < expected).then(|| {
+            SHORT_TRANSACTIONS.found(name, &format!("{name} has {key} {found}, expected {expected}"))
+        })
     }
 
     fn produce(&self) -> Option<Finding> {

@@ -16,12 +16,19 @@ const LOGS: [(&str, &str); 2] = [
     ("__transaction_state", "transaction.state.log.replication.factor"),
 ];
 
+pub(super) const LONGEST_TRANSACTION: &str = "transaction.max.timeout.ms";
+
 pub(super) fn is_log(topic: &str) -> bool {
     LOGS.iter().any(|(name, _)| *name == topic)
 }
 
 pub(super) fn samples(names: &[Vec<Arc<str>>; 2]) -> Samples {
     names.each_ref().map(|all| all.first().cloned())
+}
+
+/// A broker's limit for the time-out of a transaction, in milliseconds; `None`: it does not show that.
+pub(super) async fn longest_transaction(node: i32, connection: &mut Connection) -> Option<u64> {
+    Admin::Broker(connection).broker_setting(node, LONGEST_TRANSACTION).await.ok()??.parse().ok()
 }
 
 /// The logs for which a standby has too few brokers. A broker that hides its settings leaves this to the canary.

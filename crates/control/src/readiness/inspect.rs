@@ -40,6 +40,8 @@ pub(super) struct Seen {
     /// The rights on each topic; `None`: the brokers do not report them.
     pub(super) rights: Option<Struct>,
     pub(super) replicas: BTreeMap<Arc<str>, Replicas>,
+    /// See [`coordinators::longest_transaction`]. It is read only if the active cluster has transactional ids.
+    pub(super) longest_transaction: Option<u64>,
 }
 
 /// The fewest replicas among the partitions of a topic.
@@ -57,14 +59,20 @@ pub(super) struct Inspection<'a> {
     pub(super) found: &'a mut Vec<Finding>,
 }
 
+impl Seen {
+    fn node(&self, address: &Address) -> Option<i32> {
+        self.topology.brokers.iter().find(|(_, broker)| broker.address == *address).map(|(node, _)| *node)
+    }
+}
+
 impl Inspection<'_> {
     /// Finds out what clients can do now.
     pub(super) async fn active(mut self) -> Result<Seen, CallError> {
         let mut connection = self.connect().await?;
-        let seen = metadata(&mut connection).await?;
+        let mut seen = metadata(&mut connection).await?;
         self.settings(&mut connection, &seen).await?;
         if self.uses_own_rights() {
-            self.list_names(&seen).await?;
+            self.list_names(&mut seen).await?;
             self.try_names(&mut connection, self.scope.now.saturating_sub(READINESS_ACTIVE_RIGHTS)).await?;
         }
         self.note_pending();
@@ -78,9 +86,12 @@ impl Inspection<'_> {
             self.found
                 .push(kind_of(error).found(name, &format!("a new connection to {name} fails: {error}")));
         })?;
-        let seen = metadata(&mut connection).await?;
-        if let Some(broker) = self.brokers(&seen).await {
+        let mut seen = metadata(&mut connection).await?;
+        if let Some(mut broker) = self.brokers(&seen).await {
             let samples = coordinators::samples(&names);
+            if let [_, Some(_transactional_id)] = &samples {
+                seen.longest_transaction = coordinators::longest_transaction(broker.0, &mut broker.1).await;
+            }
             self.found.extend(Box::pin(coordinators::check((name, &seen.topology), broker, &samples)).await);
         }
         self.settings(&mut connection, &seen).await?;
@@ -142,10 +153,7 @@ impl Inspection<'_> {
             expired,
         ));
         self.found.extend(OLD_CERTIFICATE.naming(name, &format!("certificates of {name} expire"), old));
-        all.into_iter().find_map(|(address, opened)| {
-            let (node, _) = seen.topology.brokers.iter().find(|(_, of)| of.address == address)?;
-            Some((*node, opened.ok()?))
-        })
+        all.into_iter().find_map(|(address, opened)| seen.node(&address).zip(opened.ok()))
     }
 
     async fn settings(&mut self, connection: &mut Connection, seen: &Seen) -> Result<(), CallError> {
@@ -182,16 +190,19 @@ impl Inspection<'_> {
         Ok(())
     }
 
-    async fn list_names(&mut self, seen: &Seen) -> Result<(), CallError> {
+    async fn list_names(&mut self, seen: &mut Seen) -> Result<(), CallError> {
         let (mut lists, mut names) = (JoinSet::new(), Names::default());
         for (address, opened) in self.connect_all(seen).await {
+            let node = seen.node(&address);
             lists.spawn(async move {
-                let listed = async { coordinated::list(&mut opened?).await };
+                let listed = async { list_on(node, opened?).await };
                 listed.await.map_err(|error| CallError::Unanswered(format!("broker {address}: {error}")))
             });
         }
         for listed in lists.join_all().await {
-            names.iter_mut().zip(listed?).for_each(|(all, more)| all.extend(more));
+            let (listed, longest_transaction) = listed?;
+            names.iter_mut().zip(listed).for_each(|(all, more)| all.extend(more));
+            seen.longest_transaction = seen.longest_transaction.max(longest_transaction);
         }
         names[0].retain(|group| !reserved::is_group(group));
         for ((sweep, names), kind) in self.memory.rights.iter_mut().zip(names).zip(&coordinated::KINDS) {
@@ -252,6 +263,16 @@ impl Inspection<'_> {
     }
 }
 
+/// The names that a broker coordinates, and its longest transaction if it has transactional ids.
+async fn list_on(node: Option<i32>, mut connection: Connection) -> Result<(Names, Option<u64>), CallError> {
+    let names = coordinated::list(&mut connection).await?;
+    let longest_transaction = match node.filter(|_| !names[1].is_empty()) {
+        Some(node) => coordinators::longest_transaction(node, &mut connection).await,
+        None => None,
+    };
+    Ok((names, longest_transaction))
+}
+
 fn kind_of(error: &CallError) -> Kind {
     match error {
         CallError::Denied(_) => CREDENTIALS,
@@ -279,5 +300,11 @@ async fn metadata(connection: &mut Connection) -> Result<Seen, CallError> {
         return Err(CallError::Unanswered("its metadata lists no broker".into()));
     }
     answer.structs_mut("Topics").for_each(|topic| drop(topic.remove("Partitions")));
-    Ok(Seen { topology, api_versions, rights: has_rights.then_some(answer), replicas })
+    Ok(Seen {
+        topology,
+        api_versions,
+        rights: has_rights.then_some(answer),
+        replicas,
+        longest_transaction: None,
+    })
 }

@@ -186,6 +186,12 @@ pub(super) const HARMFUL_SETTINGS: Kind = Kind {
     consequence: "The standby refuses or deletes records that the active cluster keeps.",
     remedy: "Set the expected values on the standby. The copier does that if its user has AlterConfigs.",
 };
+pub(super) const SHORT_TRANSACTIONS: Kind = Kind {
+    check: "settings",
+    severity: Blocker,
+    consequence: "The standby refuses producers with a longer transaction.timeout.ms, and their open transactions are aborted.",
+    remedy: "Set the expected value on each broker of the standby.",
+};
 pub(super) const SETTINGS: Kind = Kind {
     check: "settings",
     severity: Warning,

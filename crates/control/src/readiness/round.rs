@@ -99,3 +99,86 @@ fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, In
     }
     found
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::{
+        Now,
+        cluster::Cluster,
+        config::{Address, Config, Positions, Replication},
+        log::Logs,
+    };
+    use pointsman_sandbox::{Action, ClusterSpec, Injected};
+    use pointsman_socket::Dialer;
+    use pointsman_wire::{ApiKey, Struct};
+    use std::path::Path;
+
+    const CONFIG: &str = "clusters: { a: { bootstrap_servers: [127.0.0.1:1] }, b: { bootstrap_servers: [127.0.0.1:2] } }\n\
+                          virtual_clusters: { main: { listen: 127.0.0.1:9092, chain: [a, b] } }\n";
+
+    /// A cluster with a transactional id, and this limit for its time-out.
+    async fn sandbox(name: &str, longest_ms: &str) -> pointsman_sandbox::Cluster {
+        let cluster = pointsman_sandbox::Cluster::start(ClusterSpec::new(name, 1)).await.expect("a sandbox");
+        let setting = Struct::new().with("Name", coordinators::LONGEST_TRANSACTION).with("Value", longest_ms);
+        let answers = [
+            (ApiKey::DESCRIBE_CONFIGS, "Results", Struct::new().with("Configs", vec![setting])),
+            (ApiKey::LIST_TRANSACTIONS, "TransactionStates", Struct::new().with("TransactionalId", "flink")),
+        ];
+        for (api, field, entry) in answers {
+            let action = Action::Alter(Arc::new(move |answer| answer.set(field, vec![entry.clone()])));
+            cluster.inject(Injected { api: api.0, broker: None, times: usize::MAX, action });
+        }
+        cluster
+    }
+
+    /// A round of the chain `[a, b]`.
+    fn scope(clusters: [&pointsman_sandbox::Cluster; 2]) -> Scope {
+        let config = Config::parse(CONFIG, "pointsman.yaml", Path::new("")).expect("valid");
+        let member = |at: usize| {
+            let (config, topology, ends) = (config.clusters[at].clone(), Arc::default(), Arc::default());
+            Member {
+                id: None,
+                is_exclusive: true,
+                shared: Cluster { name: config.name.clone(), bootstrap: Vec::new(), topology, ends }.into(),
+                config,
+                servers: vec![Address { host: "127.0.0.1".into(), port: clusters[at].addresses()[0].port() }],
+                dialer: Dialer::default(),
+                refresh: Box::new(|| ()),
+                memory: Arc::default(),
+            }
+        };
+        Scope {
+            now: Now::ZERO,
+            config: config.readiness,
+            active: member(0),
+            standbys: vec![member(1)],
+            is_passthrough: false,
+            forwards_logins: false,
+            replication: Replication::default(),
+            local_principals: crate::access::clusters::LocalPrincipals::configured(&[]),
+            positions: Positions::default(),
+            copy: Arc::default(),
+            topics: Arc::default(),
+            logs: Logs::default(),
+            uncopied: Vec::new(),
+            metrics: None,
+            serves: Box::new(|_| true),
+            differences: Box::new(|_| Vec::new()),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_standby_with_a_lower_limit_for_transactions_is_a_blocker() {
+        let (long, short) = (sandbox("a", "3600000").await, sandbox("b", "900000").await);
+
+        let [lower, higher] = [run(scope([&long, &short])).await, run(scope([&short, &long])).await];
+
+        let of_settings = |all: Vec<Finding>| {
+            let own = all.into_iter().filter(|finding| finding.check == "settings");
+            Vec::from_iter(own.map(|finding| (finding.severity, finding.problem)))
+        };
+        let problem = "b has transaction.max.timeout.ms 900000, expected 3600000";
+        assert_eq!([lower, higher].map(of_settings), [vec![(Severity::Blocker, problem.into())], vec![]]);
+    }
+}
