@@ -63,7 +63,7 @@ pub(super) const STOPPED_PARTITIONS: Family = family(
 pub(super) const READY: Family = family(
     "pointsman_replication_ready",
     "gauge",
-    "1 if a standby has caught up, so that a failback may go there.",
+    "1 if a standby has caught up, and no partition has stopped.",
     |i, p| {
         standbys(i, p, |of| Some(flag(of.ready)));
     },

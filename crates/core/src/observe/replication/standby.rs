@@ -23,7 +23,7 @@ pub struct StandbyCopy {
     pub cluster: Arc<str>,
     /// Whether both have quorum. Otherwise nothing is copied.
     pub reachable: bool,
-    /// Whether it has caught up, so that an automatic failback may go there.
+    /// Whether it has caught up, and no partition has stopped.
     pub ready: bool,
     /// The worst state of its topics; `None`: nothing is measured yet.
     pub state: Option<CopyState>,
@@ -78,7 +78,8 @@ impl StandbyCopy {
             Reverse((of.state, of.flaw, of.lag_seconds, of.lag_records, of.reason.is_some()))
         });
         Self {
-            ready: progress.is_ready,
+            // A failback does not wait for a stopped partition without a copy.
+            ready: progress.is_ready && all().all(|of| of.stopped_partitions == 0),
             state: all().map(|of| of.state).max().or(progress.is_ready.then_some(CopyState::Following)),
             stopped_partitions: all().map(|of| u64::from(of.stopped_partitions)).sum(),
             lag_records: all().map(|of| of.lag_records).fold(0, u64::saturating_add),
@@ -130,6 +131,15 @@ mod tests {
             (sums.first_copy_percent, sums.topics_total, &sums.topics[..]),
             (Some(75), 3, &topics[2..])
         );
+    }
+
+    #[test]
+    fn a_standby_with_a_stopped_partition_is_not_ready() {
+        let is_ready = |stopped_partitions| {
+            let topics = [TopicCopy { stopped_partitions, ..TopicCopy::default() }].into();
+            StandbyCopy::of(&CopyProgress { is_ready: true, topics, ..CopyProgress::default() }, 1).ready
+        };
+        assert_eq!([0, 1].map(is_ready), [true, false]);
     }
 
     #[test]
