@@ -92,7 +92,8 @@ struct Mark {
 /// Leader epochs of the active cluster. After an unclean election new records get offsets that the mark covers, so it counts only after a check.
 #[derive(Debug, Clone, Copy)]
 struct Epochs {
-    checked: i32,
+    /// `None`: this instance has not checked the copy, and may have missed any election.
+    checked: Option<i32>,
     seen: i32,
 }
 
@@ -156,24 +157,27 @@ impl Marks {
         awaited.iter().for_each(|partition| wake_met(lock(&self.0), partition));
     }
 
-    /// Takes a leader epoch of the active cluster, and returns whether the copy has to be checked. The first epoch needs no check.
+    /// Takes a leader epoch of the active cluster, and returns whether the copy has to be checked. A first check is due only while somebody waits.
     pub fn note_epoch(&self, of: &PartitionId, epoch: i32) -> bool {
         let mut table = lock(&self.0);
-        let Some(epochs) = table.epochs.get_mut(of) else {
-            table.epochs.insert(of.clone(), Epochs { checked: epoch, seen: epoch });
-            return false;
+        // Epoch 0 follows no election.
+        let first = Epochs { checked: (epoch <= 0).then_some(epoch), seen: epoch };
+        let epochs = match table.epochs.get_mut(of) {
+            Some(epochs) => epochs,
+            None => table.epochs.entry(of.clone()).or_insert(first),
         };
         epochs.seen = epochs.seen.max(epoch);
-        epochs.seen > epochs.checked
+        let epochs = *epochs;
+        !epochs.allow(table.copied.get(of)) && (epochs.checked.is_some() || table.waiting.contains_key(of))
     }
 
     /// The leader of this epoch has all that the copy has.
     pub fn note_check(&self, of: &PartitionId, epoch: i32) {
         let mut table = lock(&self.0);
         // Without topic ids, the epochs of a topic that was created again begin anew.
-        let known = table.epochs.get(of).filter(|known| known.checked <= epoch);
+        let known = table.epochs.get(of).filter(|known| known.checked <= Some(epoch));
         let seen = known.map_or(epoch, |known| known.seen.max(epoch));
-        table.epochs.insert(of.clone(), Epochs { checked: epoch, seen });
+        table.epochs.insert(of.clone(), Epochs { checked: Some(epoch), seen });
         wake_met(table, of);
     }
 
@@ -237,7 +241,7 @@ impl Table {
     fn mark(&self, of: &PartitionId) -> Option<Mark> {
         let epochs = self.epochs.get(of);
         let copy =
-            *self.copied.get(of).filter(|_| epochs.is_none_or(|epochs| epochs.seen <= epochs.checked))?;
+            *self.copied.get(of).filter(|mark| epochs.is_none_or(|epochs| epochs.allow(Some(mark))))?;
         let rest = self.journaled.get(of).filter(|rest| {
             rest.numbers.contains(&copy.number) && epochs.is_none_or(|epochs| epochs.seen <= rest.epoch)
         });
@@ -247,6 +251,16 @@ impl Table {
     fn announce(&mut self) {
         self.news += 1;
         self.listeners.drain(..).for_each(Waker::wake);
+    }
+}
+
+impl Epochs {
+    /// Whether a mark counts. A lane gets only a copy that was checked.
+    fn allow(self, mark: Option<&Mark>) -> bool {
+        match self.checked {
+            Some(checked) => self.seen <= checked,
+            None => mark.is_some_and(|mark| mark.is_local),
+        }
     }
 }
 

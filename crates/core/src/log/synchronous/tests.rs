@@ -49,6 +49,16 @@ fn the_mark_of_a_former_topic_meets_no_need() {
 }
 
 #[test]
+fn a_first_check_is_due_only_after_an_election_and_while_somebody_waits() {
+    let (marks, of) = (Marks::default(), need(1, 0).of);
+    assert!(!marks.note_epoch(&of, 3));
+
+    [1, 2].into_iter().for_each(|id| _ = marks.meets(&need(id, 1), None));
+
+    assert!(marks.note_epoch(&of, 3) && !marks.note_epoch(&need(2, 0).of, 0));
+}
+
+#[test]
 fn an_errand_ends_when_it_is_finished_or_dropped() {
     let marks = Marks::default();
     let [finished, dropped, _open] = [1, 2, 3].map(|id| marks.ask(Job::Transaction(id)));
