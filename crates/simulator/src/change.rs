@@ -29,6 +29,8 @@ pub(crate) enum Change {
     DeleteCopy,
     /// A further topic with records is deleted and created again through Pointsman.
     Recreate,
+    /// The same through a follower of a fleet, whose leader dies at the deletion.
+    RecreateWithoutLeader,
     /// A producer writes some records to a cluster.
     Write(At),
     /// A slow consumer reads the standby with the id of a copied group.

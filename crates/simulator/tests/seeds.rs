@@ -130,6 +130,7 @@ fn some_races_have_no_violation() {
         "leader-stops-amid-a-failover",
         "resent-batch-has-a-misplaced-copy",
         "copy-is-deleted-after-a-switch",
+        "leader-dies-at-a-deletion",
         "transaction-goes-on-in-the-second-chain",
         "abort-follows-a-replay-and-a-restart",
     ] {
@@ -149,6 +150,8 @@ fn no_race_has_a_violation() {
         "member-joins-before-a-switch",
         "member-rejoins-by-itself-at-a-switch",
         "copy-begins-anew-on-another-instance",
+        "leader-dies-at-a-deletion",
+        "instance-starts-after-an-election",
         "copy-is-deleted-after-a-switch",
         "producer-is-renewed-after-a-restart",
         "transaction-goes-on-in-the-second-chain",

@@ -528,6 +528,7 @@ impl ChainLogs {
             mirror: self.mirroring.shared.clone(),
             readable: self.mirroring.readable.clone(),
             deletions: self.copiers.deleted.clone(),
+            pending_deletions: self.copiers.pending_deletions.clone(),
             missed: self.copiers.missed.clone(),
             synchronous: None,
             resent: None,

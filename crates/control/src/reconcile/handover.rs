@@ -110,6 +110,7 @@ impl Handover {
             | Fact::TopicReplaced(..)
             | Fact::Deleted(..)
             | Fact::TopicDeleted(..)
+            | Fact::DeletionPending(..)
             | Fact::TopicGrown(..)
             | Fact::CopyWaits(..)
             | Fact::Cut(..)

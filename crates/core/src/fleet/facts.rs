@@ -70,6 +70,8 @@ pub enum Fact {
     Deleted(Arc<str>, Deletion),
     /// Replication: a client has deleted a whole topic.
     TopicDeleted(Arc<str>, DeletedTopic),
+    /// Replication: the stored state lacks that deletion. It is repeated, so it counts only for that incarnation.
+    DeletionPending(Arc<str>, DeletedTopic),
     /// Replication: the active cluster has a new or larger topic, with so many partitions.
     TopicGrown(u16, Arc<str>, usize),
     /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader. It is sent only
@@ -332,6 +334,7 @@ impl Fact {
             | Self::Superseded(((_, name, _), _))
             | Self::GroupBlocked(name)
             | Self::TopicDeleted(name, ..)
+            | Self::DeletionPending(name, ..)
             | Self::TopicGrown(_, name, _)
             | Self::Deleted(name, _) => FACT_BYTES + name.len(),
             Self::Reported(_, key, _) => FACT_BYTES + key_bytes(key),

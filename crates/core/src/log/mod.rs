@@ -78,7 +78,7 @@ pub use commit::{Commit, JoinAgain, Member};
 pub use commit_copy::{CommitCopy, CommitStep};
 pub use copies::NoLog;
 pub use corrections::{Corrections, Fate, Missed, SeenCorrections};
-pub use deletions::{DueDeletions, SeenDeletion, SeenDeletions};
+pub use deletions::{PendingDeletions, SeenDeletion, SeenDeletions};
 pub use entry::{Entry, Stamp};
 pub use invariants::BrokenLog;
 pub use logs::Logs;
@@ -98,7 +98,7 @@ pub use span::{OPEN, Span};
 pub use standing::Standing;
 pub use switch::{Rest, Returned, Switch};
 pub use tails::Tails;
-pub use topics::Topics;
+pub use topics::{DueDeletions, Topics};
 pub use usage::{SpanUsage, TopicSpans};
 
 #[cfg(test)]

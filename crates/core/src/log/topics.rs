@@ -26,6 +26,9 @@ use std::{
 use uuid::Uuid;
 use values::{ByName, Handover, Json, LazyLedger, PassedOver, Replays, Settled, Unknown};
 
+/// For each standby and topic, the deletion that has yet to follow, and when it was decided.
+pub type DueDeletions = BTreeMap<ClusterId, BTreeMap<Arc<str>, (Deletion, Generation)>>;
+
 /// Which topic of each cluster the spans refer to, and what else is stored of topics. The module `stored` has the format.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topics {
@@ -34,7 +37,7 @@ pub struct Topics {
     /// Topics whose logs began again at 0: on which cluster, and when.
     restarted: BTreeMap<Arc<str>, (ClusterId, Generation)>,
     /// Only with `replication: asynchronous`.
-    pub deletions: super::DueDeletions,
+    pub deletions: DueDeletions,
     /// The compacted topics.
     tables: ByName<Option<PassedOver>>,
     /// Where the spans end that a cluster has emptied.

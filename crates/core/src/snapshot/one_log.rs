@@ -33,6 +33,8 @@ pub struct OneLog {
     pub readable: Vec<ClusterId>,
     /// Only used with `replication: asynchronous`. Shared between snapshots.
     pub deletions: Arc<crate::log::SeenDeletions>,
+    /// The same for those of whole topics, until the standbys have followed.
+    pub pending_deletions: Arc<crate::log::PendingDeletions>,
     /// The same for the deletions and resets of offsets that standbys have missed.
     pub missed: Arc<crate::log::SeenCorrections>,
     /// Only with `replication: synchronous`.

@@ -5,7 +5,7 @@ use super::{
     uncopied, world,
 };
 use crate::{
-    change::Change,
+    change::{At, Change},
     plan::{Ending, Event, Fault, Step},
     setup::{Setup, Synchronous},
 };
@@ -63,6 +63,18 @@ pub(super) const ALL: &[Case] = &[
         "copy-is-deleted-after-a-switch",
         |usual| synchronous(slow(world(fleet(usual)))),
         &[SWITCH.pause(0), change(Change::DeleteCopy), SWITCH],
+    ),
+    // The followers hear of the deletion before one of them leads. No id shows that the next topic is another one.
+    case(
+        "leader-dies-at-a-deletion",
+        |usual| Setup { has_topic_ids: false, ..synchronous(world(fleet(usual))) },
+        &[change(Change::RecreateWithoutLeader), SUDDEN],
+    ),
+    // The new process has missed the election, so its answers wait until it has checked the copies that others make.
+    case(
+        "instance-starts-after-an-election",
+        |usual| synchronous(world(fleet(usual))),
+        &[change(Change::UncleanElection(At::Active)).fault(0, CRASH), SWITCH, SWITCH],
     ),
     // The new process has to look up the time-out of a producer that it renews on the next cluster.
     case(

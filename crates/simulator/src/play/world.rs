@@ -5,7 +5,7 @@ use crate::{
     applications::Topic,
     change::{At, Change, LONG, TAIL},
     log, observer,
-    plan::Step,
+    plan::{self, Fault, Step},
     requests::Request,
     stage::{id_list, undecided_ids},
     sys,
@@ -27,6 +27,11 @@ const QUOTA: Duration = Duration::from_secs(7);
 const DELETED_WITHIN: Duration = Duration::from_secs(1);
 /// How long a standby keeps a wrong setting. The verdict has to show it before that.
 const WRONG_SETTING: Duration = Duration::from_secs(17);
+
+/// Another instance leads by then.
+const LEADER_DOWN: Duration = Duration::from_secs(15);
+/// The process that deletes a topic meanwhile.
+const TOOL: &str = "tool";
 
 const DIRECT_RECORDS: usize = 5;
 /// A slow consumer is still behind when the copier would remove it.
@@ -104,7 +109,8 @@ impl Play {
             Change::DeleteRecords(At::Active) => (Event::Deletion, self.delete_directly(At::Active)),
             Change::DeleteRecords(At::Standby) => (Event::StandbyDamage, self.delete_directly(At::Standby)),
             Change::DeleteCopy => (Event::StandbyDamage, self.delete_copy()),
-            Change::Recreate => (Event::Deletion, self.recreate()),
+            Change::Recreate => (Event::Deletion, self.recreate(Self::delete_topic)),
+            Change::RecreateWithoutLeader => (Event::Deletion, self.recreate(Self::delete_without_leader)),
             Change::Write(at) => {
                 let topics = self.followed.clone();
                 (
@@ -239,7 +245,7 @@ impl Play {
     }
 
     /// The judge does not know the records of the former topic, so no reader may get them.
-    fn recreate(&mut self) -> Result<(), String> {
+    fn recreate(&mut self, delete: fn(&mut Self, &str) -> Result<(), String>) -> Result<(), String> {
         let (name, servers) =
             (format!("b-{}", self.applications.names().len()), self.stage.setup.bootstrap());
         self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
@@ -247,13 +253,27 @@ impl Play {
             self.stage.ask(&servers, &Request::produce(&name, Record::now(None, Some("former".into()))))?;
         }
         self.stage.machine.run_for(COPIED_WITHIN);
-        self.stage.ask(&servers, &Request::delete_topic(&name))?;
+        delete(self, &name)?;
         self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
         let topic = self.applications.add_topic(&name, PARTITIONS, false);
         observer::restart(&mut self.stage, &self.applications);
         self.open(&topic);
         self.followed.push(topic);
         Ok(())
+    }
+
+    fn delete_topic(&mut self, name: &str) -> Result<(), String> {
+        self.stage.ask(&self.stage.setup.bootstrap(), &Request::delete_topic(name))
+    }
+
+    /// The answer may be a time-out.
+    fn delete_without_leader(&mut self, name: &str) -> Result<(), String> {
+        let (leader, mut followers) = (self.stage.leader()?, self.stage.setup.bootstrap());
+        followers.remove(leader);
+        let _answer = self.stage.machine.spawn(TOOL, Request::delete_topic(name).send(followers, TOOL));
+        let crash = Fault::Crash { instance: leader, down: LEADER_DOWN };
+        self.strike(&Step { fault: Some((Duration::ZERO, crash)), ..Step::of(plan::Event::Quiet) })?;
+        self.stage.await_ready()
     }
 
     fn write(&mut self, at: At, topic: &Topic, count: usize) -> Result<(), String> {
@@ -396,6 +416,7 @@ fn time_to_notice(change: Change) -> Duration {
         Change::DeleteRecords(_)
         | Change::DeleteCopy
         | Change::Recreate
+        | Change::RecreateWithoutLeader
         | Change::Write(_)
         | Change::DeepElection
         | Change::LoseTail

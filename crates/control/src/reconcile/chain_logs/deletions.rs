@@ -4,10 +4,16 @@
 
 use super::{super::cluster::ClusterMonitor, ChainLogs};
 use pointsman_core::{
+    Now,
     fleet::facts::Fact,
     log::{ClusterId, Deletion, SeenDeletion, Topics},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+/// Time between two reminders of the deletions that are not stored.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(1);
+/// Deletions in one reminder. More would push other facts out while nothing can be stored.
+const REMINDED: usize = 100;
 
 impl ChainLogs {
     /// Makes the deletions of clients due on the standbys. Returns whether anything has changed. `generation`: the next one.
@@ -25,6 +31,9 @@ impl ChainLogs {
             }
         }
         due.retain(|cluster, topics| standbys.contains(cluster) && !topics.is_empty());
+        for (topic, deleted) in self.copiers.pending_deletions.missing_in(&self.logs, &self.topics, home) {
+            self.copiers.reported.note(&topic, Deletion::Topic, Some(deleted));
+        }
         let seen = self.copiers.deleted.take().into_iter().chain(self.copiers.reported.take());
         for (topic, SeenDeletion { deletion, origin }) in seen {
             if self.logs.of(&topic).is_none() && !self.topics.has_restarted(&topic) {
@@ -73,6 +82,21 @@ impl ChainLogs {
             if let Some(origin) = origin {
                 journal.note(Fact::TopicDeleted(topic, origin));
             }
+        }
+    }
+
+    /// On each instance: repeats the deletions that the published state lacks, so that they reach whoever leads next.
+    pub(in super::super) fn remind_of_deletions(&mut self, now: Now) {
+        let pending = &self.copiers.pending_deletions;
+        let Some(view) = self.copiers.views.as_ref().map(|views| views.borrow().clone()) else {
+            return pending.clear();
+        };
+        pending.forget_followed(&view.logs, &view.topics, view.clusters.home);
+        let Some(journal) = self.journal().filter(|_| now >= self.copiers.remind_at) else { return };
+        let missing = pending.missing_in(&view.logs, &view.topics, view.clusters.home);
+        for (topic, deleted) in missing.into_iter().take(REMINDED) {
+            journal.note(Fact::DeletionPending(topic, deleted));
+            self.copiers.remind_at = now + REMINDER_INTERVAL;
         }
     }
 

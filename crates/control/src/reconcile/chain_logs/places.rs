@@ -7,11 +7,13 @@ use crate::{
 };
 use pointsman_core::{
     Now, TopicPartition,
+    cluster::LogOffsets,
     failover::moves::Step,
     fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT},
     log::{
-        ClusterId, Log, Places, Replay, ReplayStage, SeenCorrections, SeenDeletions, migration::Placements,
+        ClusterId, Log, PendingDeletions, Places, Replay, ReplayStage, SeenCorrections, SeenDeletions,
+        migration::Placements,
     },
     observe::replication::Discarded,
 };
@@ -60,6 +62,9 @@ pub(crate) struct Copiers {
     /// The same for the deletions and resets of offsets that standbys have missed.
     pub(super) missed: Arc<SeenCorrections>,
     pub(super) missed_elsewhere: SeenCorrections,
+    pub(super) pending_deletions: Arc<PendingDeletions>,
+    /// When the others hear of those next.
+    pub(super) remind_at: Now,
     /// New places of topics that have left the chain, until the placements have them.
     pub(crate) former: Vec<(TopicPartition, Places)>,
     /// The topics with a log that each cluster no longer has.
@@ -147,8 +152,13 @@ impl Copiers {
                 (Some(closed), _) => closed.await,
                 // With polled ends, the copies of the last second would count as new records.
                 (None, Some(standby)) => {
-                    let known =
-                        timeout(Asker::PATIENCE, standby.asker.present_ends()).await.unwrap_or_default();
+                    let known = timeout(Asker::PATIENCE, standby.asker.present_ends()).await.unwrap_or_else(|_| {
+                        tracing::warn!(
+                            cluster = &*standby.cluster.name,
+                            "the switch goes on without new end offsets; consumers can get the last copied records again"
+                        );
+                        LogOffsets::default()
+                    });
                     CopiedEnds { known, settled: None }
                 }
                 (None, None) => CopiedEnds::default(),

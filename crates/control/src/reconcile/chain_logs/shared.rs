@@ -127,6 +127,7 @@ impl ChainLogs {
             Fact::TopicDeleted(topic, origin) => {
                 self.copiers.reported.note(topic, Deletion::Topic, Some(origin.clone()));
             }
+            Fact::DeletionPending(topic, deleted) => self.copiers.pending_deletions.note(topic, deleted),
             Fact::TopicGrown(cluster, topic, partitions) if self.copiers.views.is_some() => {
                 let known = self.copiers.grown.entry((ClusterId(*cluster), topic.clone())).or_default();
                 *known = (known.0.max(*partitions), now);

@@ -198,16 +198,16 @@ impl Chain {
     fn note_deletions(&mut self, cx: &Context<'_>) -> Effects {
         let follows = cx.follows();
         let Some(logs) = self.one_log.as_mut() else { return Effects::NONE };
+        let (next, mut has_changed) = (cx.decisions.generation + 1, false);
         if logs.copiers.views.is_none() {
             drop((logs.copiers.deleted.take(), logs.copiers.reported.take()));
         } else if follows {
             logs.share_deletions();
-        } else if logs.take_deletions(cx.decisions.generation + 1)
-            | logs.compare_orphans(cx.clusters, cx.decisions.generation + 1)
-        {
-            return Effects::of([Effect::Decide]);
+        } else {
+            has_changed = logs.take_deletions(next) | logs.compare_orphans(cx.clusters, next);
         }
-        Effects::NONE
+        logs.remind_of_deletions(cx.now());
+        Effects::when(has_changed, [Effect::Decide])
     }
 
     fn note_corrections(&mut self, cx: &Context<'_>) -> Effects {

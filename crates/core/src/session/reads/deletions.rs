@@ -112,11 +112,9 @@ impl Session {
         {
             let incarnation = logs.topics.incarnation(topic);
             let copies = logs.logs.copies(topic).iter().map(|standby| standby.0).collect();
-            logs.deletions.note(
-                topic,
-                Deletion::Topic,
-                Some(DeletedTopic { incarnation, cluster: home.0, copies }),
-            );
+            let deleted = DeletedTopic { incarnation, cluster: home.0, copies };
+            logs.deletions.note(topic, Deletion::Topic, Some(deleted.clone()));
+            logs.pending_deletions.note(topic, &deleted);
             if logs.logs.of(topic).is_some() || logs.topics.has_restarted(topic) {
                 topics.push((topic.into(), incarnation));
             }

@@ -195,6 +195,7 @@ impl Session {
                 let epoch = self.leader_epoch(&of.0);
                 let marks = synchronous.awaited_marks().map(|marks| match marks.note_epoch(&of, epoch) {
                     true => -1,
+                    false if self.is_deleted(&of) => -1,
                     false if marks.copied(&of) < decided_end(entry) => marks.relied_on(&of),
                     false => marks.copied(&of),
                 });

@@ -221,7 +221,7 @@ impl Session {
                     // The producer resends the batch, and a leader that still has it recognises it.
                     return Outcome::Failed;
                 }
-                if !marks.meets(&Need { of, ..*need }, waker) {
+                if self.is_deleted(&of) || !marks.meets(&Need { of, ..*need }, waker) {
                     return Outcome::Waits;
                 }
             }
@@ -244,6 +244,12 @@ impl Session {
             .zip(logs)
             .map(|(topic, logs)| logs.topics.identity(topic));
         (partition, id.unwrap_or_default())
+    }
+
+    /// Whether its marks are those of a deleted topic. The identity changes when that deletion is stored.
+    fn is_deleted(&self, ((topic, _), identity): &PartitionId) -> bool {
+        let logs = self.virtual_cluster.home().one_log.as_ref();
+        logs.is_some_and(|logs| logs.pending_deletions.has(topic, *identity))
     }
 
     /// Requests are routed by this topology, so it knows the election of any other broker that has answered.

@@ -1,11 +1,16 @@
 //! With `replication: synchronous`, an answer leaves only if it is known that the standby has what it says.
 
-use super::{ONE, PRIMARY, SPANS, after_switch, change};
+use super::{ONE, PRIMARY, SECONDARY, SPANS, after_switch, change};
 use crate::{
     bodies::{code, errors, good, produce},
     harness::{Rig, Sent, observation, topic},
 };
-use pointsman_core::{limits::LOOKUP_WAIT, log::synchronous::Synchronous, observe::metrics::CloseReason};
+use pointsman_core::{
+    fleet::facts::DeletedTopic,
+    limits::LOOKUP_WAIT,
+    log::synchronous::{Marks, Synchronous},
+    observe::metrics::CloseReason,
+};
 use pointsman_wire::value::{Struct, encode_response};
 use std::sync::Arc;
 
@@ -17,6 +22,11 @@ pub(crate) fn protect(rig: &mut Rig) {
     let (marks, awaited) = ([(PRIMARY, Arc::default())].into(), vec![PRIMARY]);
     let synchronous = Synchronous { marks, in_sync: awaited.clone(), awaited, ..Synchronous::default() };
     change(rig, |one_log| one_log.synchronous = Some(synchronous.into()));
+}
+
+fn marks(rig: &Rig) -> Arc<Marks> {
+    let synchronous = rig.one_log.as_ref().and_then(|one_log| one_log.synchronous.as_ref());
+    synchronous.expect("it is protected").marks[&PRIMARY].clone()
 }
 
 /// A Produce in flight, and the broker's acknowledgement.
@@ -101,4 +111,40 @@ fn an_acknowledgement_that_waits_over_an_election_becomes_an_error() {
     rig.tick();
 
     assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, NOT_ENOUGH_REPLICAS_AFTER_APPEND)]);
+}
+
+#[test]
+fn an_instance_that_has_missed_an_election_checks_the_copy_of_another_one() {
+    let (mut rig, sent, answer) = produced(9);
+    let (marks, partition) = (marks(&rig), (("orders".into(), 0), uuid::Uuid::from_u128(0xb1)));
+    marks.set(&partition, 1_000_000, false);
+
+    rig.answer(&sent, &answer);
+
+    assert_eq!(rig.raw_replies().len(), 0);
+    marks.note_check(&partition, 5);
+    rig.tick();
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, 0)]);
+}
+
+#[test]
+fn the_mark_of_a_deleted_topic_without_an_id_acknowledges_nothing() {
+    let (mut rig, sent, answer) = produced(9);
+    rig.secondary.topology.start_over("secondary-id".into());
+    rig.secondary.topology.merge(&observation("secondary", vec![topic("orders", 0, &[1, 1, 2], 5)]), rig.now);
+    rig.publish();
+    rig.tick();
+    marks(&rig).set(&(("orders".into(), 0), uuid::Uuid::nil()), 1_000_000, true);
+    let deleted = DeletedTopic { incarnation: 0, cluster: SECONDARY.0, copies: vec![PRIMARY.0] };
+    rig.one_log.as_ref().expect("one log").pending_deletions.note("orders", &deleted);
+
+    rig.answer(&sent, &answer);
+
+    assert_eq!(rig.raw_replies().len(), 0);
+    change(&mut rig, |one_log| {
+        Arc::make_mut(&mut one_log.topics).note_deletion(&"orders".into(), SECONDARY, 9);
+    });
+    marks(&rig).set(&(("orders".into(), 0), uuid::Uuid::from_u64_pair(0, 9)), 1_000_000, true);
+    rig.tick();
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, 0)]);
 }
