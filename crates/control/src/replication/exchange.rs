@@ -8,16 +8,21 @@ pub(super) async fn run(link: Arc<Link>) {
     let (mut views, standby) = (link.around.view.clone(), link.target.id);
     loop {
         let view = link.view();
-        let (others, leads) = (view.others(standby), view.share.leads);
+        let (others, leads, is_fenced) = (view.others(standby), view.share.leads, view.is_fenced);
         if link.table.hear(&others, leads, link.now()) {
             link.urgent_checks.fetch_add(1, Ordering::Relaxed);
             link.due.notify_one();
         }
-        link.report.send_replace(Arc::new(link.table.report(link.term())));
+        // At a fence nobody reads it, and the switch needs etcd.
+        if !is_fenced {
+            link.report.send_replace(Arc::new(link.table.report(link.term())));
+        }
         drop(view);
         // Each turn visits all partitions.
         sleep(RETRY).await;
-        let differs = |view: &Arc<View>| view.share.leads != leads || view.others(standby) != others;
+        let differs = |view: &Arc<View>| {
+            (view.share.leads, view.is_fenced) != (leads, is_fenced) || view.others(standby) != others
+        };
         let has_changed = async { views.wait_for(differs).await.is_ok() };
         tokio::select! {
             () = link.table.news.notified() => {}

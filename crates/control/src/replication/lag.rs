@@ -350,7 +350,7 @@ impl Standing {
         let offset = link.end_of_copy(key, Some(partition));
         let is_checked = match partition.owner {
             Owner::Lane => true,
-            Owner::Peer => offset.is_some() && !partition.custody.remark().is_troubled,
+            Owner::Peer => offset.is_some() && partition.is_well_elsewhere(),
             Owner::Survey | Owner::Late | Owner::Audit | Owner::Replay => {
                 partition.cursor.is_some() && partition.fault.is_none()
             }

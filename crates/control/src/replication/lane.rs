@@ -322,10 +322,13 @@ impl Lane {
             let is_copied =
                 |(topic, index): &TopicPartition, of: &Copying| ends.get(topic, *index) == Some(of.rest.real);
             self.partitions.extend(idle.extract_if(.., |log, of| !is_copied(log, of)));
-            idle.extend(
-                self.partitions
-                    .extract_if(.., |log, of| now >= of.active_at + of.idle_after && is_copied(log, of)),
-            );
+            let is_idle =
+                |log: &_, of: &mut Copying| now >= of.active_at + of.idle_after && is_copied(log, of);
+            for (log, copying) in self.partitions.extract_if(.., is_idle) {
+                // It may never have been fetched.
+                self.link.advance(&log, copying.cursor);
+                idle.insert(log, copying);
+            }
             self.checked.1 = now;
         }
     }

@@ -412,21 +412,16 @@ impl Link {
         } else {
             view.share.has(self.target.id, log)
         };
+        let is_taken = partition.custody.is_taken() || partition.custody.remark().is_taken;
         let duty = match view.share.leads {
-            true if is_own
-                || partition.custody.is_taken()
-                || partition.memory.needs_audit
-                || !is_steady() =>
-            {
-                Duty::Copy
-            }
+            true if is_own || is_taken || partition.memory.needs_audit || !is_steady() => Duty::Copy,
             false if is_own && is_steady() => {
                 partition.custody.duty_of_follower(partition.own_need().is_some())
             }
             _ => Duty::Leave,
         };
         match duty {
-            Duty::Leave if partition.is_cut && is_steady() => Duty::Check,
+            Duty::Leave if partition.is_cut && is_steady() => Duty::Survey,
             duty => duty,
         }
     }

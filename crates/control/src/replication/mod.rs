@@ -151,11 +151,12 @@ impl Copier {
 
     /// Takes a [`Fact::CopyWaits`](pointsman_core::fleet::facts::Fact::CopyWaits) of another instance.
     pub(crate) fn learn(&self, standby: ClusterId, log: &TopicPartition, why: Option<&str>) {
-        match why {
-            _ if standby != self.0.target.id => {}
-            _ if self.0.view().share.leads => self.0.take_over(log),
-            Some(why) => self.0.send(log, Event::Fleet(FleetEvent::Announced(Some(why.into())))),
-            None => {}
+        let link = &self.0;
+        if standby == link.target.id {
+            link.send(log, Event::Fleet(FleetEvent::Announced(why.map(Into::into))));
+            if link.view().share.leads {
+                link.take_over(log);
+            }
         }
     }
 

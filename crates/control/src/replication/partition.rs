@@ -40,7 +40,6 @@ pub(super) struct Partition {
     pub(super) failures: u32,
     /// Why it needs an operator although the work goes on.
     pub(super) alarm: Option<String>,
-    /// Only on a follower.
     pub(super) announced: Option<Announced>,
     /// Until the delivery takes it.
     pub(super) order: Option<Box<Order>>,
@@ -66,10 +65,11 @@ pub(super) struct Measured {
     pub(super) start: (i64, Now),
 }
 
-/// A stop that another instance has sent as a fact. It repeats that after each attempt.
+/// A trouble that another instance has sent as a fact. It repeats that after each attempt.
 #[derive(Debug, Clone)]
 pub(super) struct Announced {
-    why: Arc<str>,
+    /// `None`: it needs the leader, and no operator.
+    why: Option<Arc<str>>,
     pub(super) until: Now,
 }
 
@@ -201,8 +201,10 @@ pub(super) enum FleetEvent {
     Heard(Remark, bool),
     /// The outcome of [`Custody::next`].
     Reviewed(Custody),
-    /// Why another instance has stopped; `None`: it has not repeated that.
+    /// Another instance is stuck, or has stopped for this reason.
     Announced(Option<Arc<str>>),
+    /// It has not repeated that.
+    Expired,
 }
 
 impl Partition {
@@ -256,11 +258,13 @@ impl Partition {
             }
             SurveyEvent::Copies { cursor, batch_bytes, start } => {
                 (self.owner, self.cursor, self.batch_bytes) = (Owner::Lane, Some(cursor), Some(batch_bytes));
-                (self.memory.checked_start, self.announced, self.is_cut) = (start, None, false);
+                (self.memory.checked_start, self.is_cut) = (start, false);
             }
             SurveyEvent::Checked => {
                 self.leave();
-                (self.failures, self.is_cut) = (0, false);
+                // A fault that only its lane meets has to bring the partition back to the leader at once.
+                self.failures = if self.keeps_failing() { self.failures } else { 0 };
+                self.is_cut = false;
             }
             SurveyEvent::Stores => {
                 self.custody.note_progress();
@@ -290,16 +294,13 @@ impl Partition {
         match event {
             FleetEvent::Stuck => self.custody.note_stuck(),
             FleetEvent::Taken => self.custody.take(),
-            FleetEvent::Heard(remark, leads) => {
-                self.custody.hear(remark, leads);
-                self.announced.take_if(|_| leads);
-            }
+            FleetEvent::Heard(remark, leads) => self.custody.hear(remark, leads),
             FleetEvent::Reviewed(custody) => self.custody = custody,
             FleetEvent::Announced(why) => {
-                let until = now + RETRY_STOPPED * 3 / 2;
-                self.announced =
-                    why.filter(|_| self.owner == Owner::Peer).map(|why| Announced { why, until });
+                let pause = if why.is_some() { RETRY_STOPPED } else { LONGEST_RETRY };
+                self.announced = Some(Announced { why, until: now + pause * 3 / 2 });
             }
+            FleetEvent::Expired => self.announced = None,
         }
     }
 
@@ -354,8 +355,18 @@ impl Partition {
         }
     }
 
+    fn is_left_to_peer(&self) -> bool {
+        self.owner == Owner::Peer && !self.custody.is_taken()
+    }
+
+    /// Whether another instance copies it, and none says that it does not get further.
+    pub(super) fn is_well_elsewhere(&self) -> bool {
+        self.is_left_to_peer() && !self.custody.remark().is_troubled && self.announced.is_none()
+    }
+
     fn peers_stop(&self) -> Option<&Arc<str>> {
-        self.custody.remark().stop.as_ref().or(self.announced.as_ref().map(|announced| &announced.why))
+        let announced = self.announced.as_ref().filter(|_| self.is_left_to_peer());
+        self.custody.remark().stop.as_ref().or_else(|| announced?.why.as_ref())
     }
 
     /// The same, or on a follower by the word of another instance.

@@ -122,9 +122,10 @@ fn review(link: &Link, view: &View) {
     let (now, mut has_moves) = (link.now(), false);
     let situation = Situation { leads: view.share.leads, is_up: link.is_up(), is_fenced: view.is_fenced };
     link.table.review(now, |_, partition| {
-        let Some(next) = partition.custody.next(situation, partition.own_need().is_some()) else {
+        let (needs_operator, is_announced) = (partition.own_need().is_some(), partition.announced.is_some());
+        let Some(next) = partition.custody.next(situation, needs_operator, is_announced) else {
             let has_expired = partition.announced.as_ref().is_some_and(|announced| announced.until <= now);
-            return has_expired.then_some(Event::Fleet(FleetEvent::Announced(None)));
+            return has_expired.then_some(Event::Fleet(FleetEvent::Expired));
         };
         has_moves |= partition.owner == Owner::Lane;
         Some(Event::Fleet(FleetEvent::Reviewed(next)))

@@ -6,7 +6,7 @@
 use super::partition::{Event, FleetEvent, Owner, Partition};
 use pointsman_core::{
     Now, TopicPartition,
-    fleet::{CopyReport, Others, PartitionSet},
+    fleet::{CopyReport, Others, PartitionSet, Remark},
     limits::{MANY_PARTITIONS, OFFSETS_INTERVAL, READINESS_PROBLEM, REPORTED_TOPICS},
     log::ClusterId,
 };
@@ -39,6 +39,10 @@ struct Table {
     /// What each partition has last heard.
     others: Others,
     leads: bool,
+    /// [`CopyReport::taken`] if that is not exact, and else empty. Followers leave all of it to the leader.
+    overflow: PartitionSet,
+    /// The partitions have not heard of that yet.
+    has_new_overflow: bool,
     /// See [`CopyReport::unaudited`]. Empty on the leader.
     unaudited: BTreeSet<Arc<str>>,
     /// On the leader: the topics that others list there, and whose audits it has begun.
@@ -130,7 +134,8 @@ impl Partitions {
             }
             for index in indexes {
                 table.partitions.entry((topic.clone(), index)).or_insert_with(|| {
-                    let (mut partition, remark) = (Partition::default(), table.others.remark(topic, index));
+                    let (mut partition, remark) =
+                        (Partition::default(), remark(&table.others, &table.overflow, topic, index));
                     self.apply(&mut partition, Event::Fleet(FleetEvent::Heard(remark, table.leads)), now);
                     partition
                 });
@@ -154,14 +159,17 @@ impl Partitions {
     /// Takes the reports of the others. Returns whether a partition may have to move.
     pub(super) fn hear(&self, others: &Others, leads: bool, now: Now) -> bool {
         let (table, mut has_moves) = (&mut *self.lock(), false);
-        if (&table.others, table.leads) != (others, leads) {
+        if std::mem::take(&mut table.has_new_overflow) || (&table.others, table.leads) != (others, leads) {
             let has_new_role = table.leads != leads;
             (table.others, table.leads) = (others.clone(), leads);
+            if !leads {
+                table.overflow = PartitionSet::default();
+            }
             for ((topic, index), partition) in &mut table.partitions {
                 let before = partition.custody.clone();
                 self.apply(
                     partition,
-                    Event::Fleet(FleetEvent::Heard(others.remark(topic, *index), leads)),
+                    Event::Fleet(FleetEvent::Heard(remark(others, &table.overflow, topic, *index), leads)),
                     now,
                 );
                 has_moves |= partition.custody != before;
@@ -204,7 +212,7 @@ impl Partitions {
         let is_audited = |topic: &&Arc<str>| {
             table.partitions.range(keys(topic, i32::MAX)).all(|(_, partition)| !partition.memory.needs_audit)
         };
-        CopyReport {
+        let report = CopyReport {
             term,
             has_tried_all: table.has_tried_all,
             troubled: set(Partition::is_troubled),
@@ -213,7 +221,13 @@ impl Partitions {
             taken: set(|partition| partition.custody.is_taken()),
             unaudited: table.unaudited.iter().take(REPORTED_TOPICS).cloned().collect(),
             audited: table.auditing.iter().filter(is_audited).cloned().collect(),
+        };
+        let overflow = if report.taken.is_exact() { PartitionSet::default() } else { report.taken.clone() };
+        if overflow != table.overflow {
+            (table.overflow, table.has_new_overflow) = (overflow, true);
+            self.news.notify_one();
         }
+        report
     }
 }
 
@@ -280,6 +294,11 @@ impl Drop for Partitions {
     fn drop(&mut self) {
         free_later(&mut self.lock().partitions);
     }
+}
+
+fn remark(others: &Others, overflow: &PartitionSet, topic: &str, index: i32) -> Remark {
+    let remark = others.remark(topic, index);
+    Remark { is_taken: remark.is_taken || overflow.has(topic, index), ..remark }
 }
 
 /// Those of the first partitions of a topic.

@@ -2,24 +2,26 @@
 //!
 //! | kind | form | prepare | hold | fence | measure | store |
 //! | --- | --- | --- | --- | --- | --- | --- |
-//! | [`Kind::Switch`] | goes on | goes on | goes on | gives up | yes | yes |
-//! | [`Kind::Failover`] | | | | yes | yes | yes |
-//! | [`Kind::InPlace`] | | | gives up, except in a fleet | yes | yes | yes |
-//! | [`Kind::Migration`] | | gives up | gives up | | yes | yes |
+//! | [`Kind::Switch`] | goes on | goes on | goes on | gives up | waits | waits |
+//! | [`Kind::Failover`] | | | | waits | waits | waits |
+//! | [`Kind::InPlace`] | | | gives up, except in a fleet | waits | waits | waits |
+//! | [`Kind::Migration`] | | gives up | gives up | | waits | waits |
 //!
-//! An empty cell is a step that the move does not have. "Goes on" and "gives up" say what follows if the step is overdue. With "yes" the move
-//! waits for the step, whose reads and writes have their own deadlines. A move that gives up has changed no log.
-//! A chain without `positions: one_log` has no logs to make, so its owner releases the clients after the fence.
+//! An empty cell is a step that the move does not have. "Goes on" and "gives up" say what follows if the step is overdue. Where it "waits",
+//! the step has no deadline, but its reads and writes do. A move that gives up has changed no log.
 //!
-//! In a fleet the leader owns a move, and instances publish only what etcd has. If the leader of a failover dies, the next one starts from that:
+//! A *log* is the sequence of offsets that clients see for a partition. It consists of *spans*, each a range of offsets on one cluster.
+//! A move ends the last span of each log, and opens one on the target. A chain whose clients see the brokers' own offsets has no logs, so
+//! they go on after the fence.
 //!
-//! | it dies | etcd has | clients | the next leader |
-//! | --- | --- | --- | --- |
-//! | before the fence is stored | the old active cluster | use that | decides again, by the votes of the instances |
-//! | in the fence | no active cluster | wait | waits until all instances have confirmed the fence or lost their lease, and chooses a target |
-//! | in measure | that, or the target without its logs | wait | reads the ends again. Its logs may differ, but no client has seen the first ones |
-//! | in store | the same, or the new logs: one transaction writes them | wait, or go on | measures again, or only copies the stored state to the clusters |
-//! | afterwards | the new logs | go on, on each instance that has read them | has nothing to do |
+//! In a fleet the leader owns a move, and instances serve only by what etcd has. If the leader of a failover dies, the next one starts from that:
+//!
+//! | etcd has | clients | the next leader |
+//! | --- | --- | --- |
+//! | the old active cluster | use that | decides again, by what the probes of all instances say |
+//! | the fence: no active cluster | wait | waits until all instances have confirmed the fence or lost their lease. It chooses a target, and measures |
+//! | the target, with the old logs | wait | measures for that target. Its logs may differ from its predecessor's, but no client has seen those |
+//! | the target with the new logs, which one transaction writes | go on, on each instance that has read them | copies the state to the clusters |
 
 use crate::{
     Now,
@@ -125,7 +127,8 @@ impl Move {
             (_, Step::Measure) => Turn::Enter(Step::Store),
             (_, Step::Store) => Turn::Release,
         };
-        // An operator must be able to leave a slow cluster. That aborts transactions and repeats records, but reorders none.
+        // An operator must be able to leave a slow cluster. Going on after an overdue step aborts transactions and repeats
+        // records, but reorders none.
         let goes_on = self.is_complete || (self.kind == Kind::Switch && self.step <= Step::Hold);
         (self.is_complete || now >= self.until).then_some(if goes_on { next } else { Turn::GiveUp })
     }

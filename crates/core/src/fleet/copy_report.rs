@@ -3,7 +3,7 @@
 //! A report lists only partitions in trouble, so one that is idle or well costs nothing. An entry stays while its cause does, and ends with
 //! the lease of its instance. So a new leader or copier knows all of them from its first view.
 
-use crate::limits::REPORTED_PARTITIONS;
+use crate::limits::{REPORTED_PARTITIONS, REPORTED_TOPICS};
 use pointsman_wire::crc::crc32c;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -25,21 +25,29 @@ pub struct CopyReport {
     pub stopped: PartitionSet,
     /// Why they do, for the first topics.
     pub reasons: BTreeMap<Arc<str>, Arc<str>>,
-    /// On the leader: the partitions that their own copiers are to leave to it.
+    /// On the leader: the partitions that their own copiers are to leave to it. It also copies the false positives of the set.
     pub taken: PartitionSet,
-    /// On a follower: topics that the standby may have compacted by a wrong policy. It lists them until they are `audited`.
+    /// On a follower: topics that had a wrong `cleanup.policy` on the standby, and may lack records. It lists them until they are `audited`.
     pub unaudited: BTreeSet<Arc<str>>,
-    /// On the leader: those of them whose copies it has compared since.
+    /// On the leader: those of them that it has since found equal on both clusters, or has begun to copy anew.
     pub audited: BTreeSet<Arc<str>>,
 }
 
-/// Partitions by their hashes. Past [`REPORTED_PARTITIONS`] the hashes get shorter, and the set then has further partitions.
+/// Partitions by their hashes. Past [`REPORTED_PARTITIONS`] the hashes are truncated, so the set has false positives.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PartitionSet {
     /// The number of low bits that the hashes lack.
     shift: u32,
     hashes: BTreeSet<u32>,
+}
+
+impl CopyReport {
+    /// Whether a partition needs an operator. A complete list of reasons rules out false positives in other topics.
+    pub(super) fn has_stopped(&self, topic: &str, index: i32) -> bool {
+        self.stopped.has(topic, index)
+            && (self.reasons.contains_key(topic) || self.reasons.len() >= REPORTED_TOPICS)
+    }
 }
 
 impl PartitionSet {
@@ -51,6 +59,11 @@ impl PartitionSet {
             set = Self { shift: set.shift + 1, hashes: set.hashes.iter().map(|hash| hash >> 1).collect() };
         }
         set
+    }
+
+    /// Whether its hashes have all 32 bits.
+    pub fn is_exact(&self) -> bool {
+        self.shift == 0
     }
 
     /// It is true for each partition that was put in.
@@ -68,6 +81,18 @@ fn hash(topic: &str, index: i32) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_stops_in_one_topic_stop_no_other() {
+        let stopped = PartitionSet::of((0..20_000).map(|index| ("orders", index)));
+        let report = CopyReport {
+            stopped,
+            reasons: [("orders".into(), "denied".into())].into(),
+            ..CopyReport::default()
+        };
+
+        assert_eq!(["orders", "payments"].map(|topic| report.has_stopped(topic, 0)), [true, false]);
+    }
 
     #[test]
     fn a_set_of_any_size_has_its_partitions_and_fits_a_report() {

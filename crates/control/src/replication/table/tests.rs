@@ -91,3 +91,22 @@ fn the_leader_is_informed_only_when_it_has_tried_what_a_follower_cannot_copy() {
 
     assert!(is_informed());
 }
+
+#[test]
+fn the_leader_has_each_partition_that_a_follower_leaves_to_it_however_many_it_takes() {
+    let (leader, follower) = (table(true), table(false));
+    for table in [&leader, &follower] {
+        table.list([&orders().0].into_iter(), |_| 2_000, true, NOW);
+    }
+    leader.review(NOW, |(_, index), _| (*index < 600).then_some(Event::Fleet(FleetEvent::Taken)));
+
+    pass(&leader, &follower);
+    pass(&follower, &leader);
+
+    let taken = |table: &Partitions| {
+        let all = table.read();
+        Vec::from_iter(all.iter().filter(|(_, known)| known.custody.remark().is_taken).map(|(log, _)| log.1))
+    };
+    assert!(taken(&follower).len() > 600);
+    assert_eq!(taken(&leader), taken(&follower));
+}

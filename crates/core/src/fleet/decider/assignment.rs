@@ -3,7 +3,8 @@
 use crate::Now;
 use std::{sync::Arc, time::Duration};
 
-/// After so many assignments in a row that have each excused a wait, the next one excuses none. A link that flaps would otherwise keep a
+/// An assignment *excuses* a wait if that gets the verdict [`WorkMoves`](super::Verdict::WorkMoves).
+/// After so many assignments in a row that have each excused one, the next gets no time. A link that flaps would otherwise keep a
 /// slow standby in sync, and clients waiting, for ever.
 const EXCUSES: u32 = 3;
 

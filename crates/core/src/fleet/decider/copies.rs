@@ -15,7 +15,7 @@ pub struct Others {
     pub(super) reports: Vec<Arc<CopyReport>>,
     /// One of the copiers has not reported that it has tried all its partitions.
     pub(super) is_incomplete: bool,
-    /// Reports do not reach all: one has an older release, or the fleet has no leader, as without etcd.
+    /// Some instance cannot read reports: it has an older release, or the fleet has no leader, as without etcd.
     pub(super) needs_facts: bool,
 }
 
@@ -42,7 +42,7 @@ pub struct Remark {
 }
 
 impl Others {
-    /// `leader`: `None` if this instance knows of none. `copiers`: the instances that have a share.
+    /// `leader`: `None` if this instance knows of none. `copiers`: the instances that divide the partitions.
     pub fn of<'a>(
         reports: impl Iterator<Item = (&'a Arc<str>, &'a Report)>,
         copy: CopyId<'_>,
@@ -71,7 +71,7 @@ impl Others {
     pub fn remark(&self, topic: &str, index: i32) -> Remark {
         let taker = self.leader.as_ref().filter(|leader| leader.taken.has(topic, index));
         let reports = taker.map_or(&self.reports[..], std::slice::from_ref);
-        let stopped = reports.iter().find(|report| report.stopped.has(topic, index));
+        let stopped = reports.iter().find(|report| report.has_stopped(topic, index));
         Remark {
             is_taken: taker.is_some(),
             is_troubled: reports.iter().any(|report| report.troubled.has(topic, index)),
@@ -94,7 +94,7 @@ impl Others {
         !self.is_incomplete
     }
 
-    /// Whether troubles also have to be sent as [facts](crate::fleet::facts::Fact::CopyWaits).
+    /// Whether troubles also have to be sent as [facts](crate::fleet::facts::Fact::CopyWaits), which are messages that expire.
     pub fn need_facts(&self) -> bool {
         self.needs_facts
     }

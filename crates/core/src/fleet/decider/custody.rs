@@ -1,13 +1,16 @@
-//! Who copies a partition when its own copier cannot go on: the leader, until both have reported that the trouble is over.
+//! Who copies a partition when the follower that has it cannot go on: the leader, for as long as that follower reports the trouble.
 //!
 //! ```text
-//!  follower   is stuck ─▶ reports it ──────────▶ stops copying ─▶ checks it again: well ─▶ withdraws ──────────▶ copies
-//!                            │                        ▲                                        │                    ▲
-//!  leader                    └─▶ takes it, and reports that ─▶ stores a place, or copies ──────┴─▶ releases it ─────┘
+//!  follower   is stuck ─▶ reports it ──────────▶ stops copying ─▶ surveys it: well ─▶ withdraws ──────────▶ copies
+//!                            │                        ▲                                   │                    ▲
+//!  leader                    └─▶ takes it, and reports that ─▶ stores a place, or copies ─┴─▶ releases it ─────┘
 //! ```
 //!
-//! So only the leader's own checks decide about a copy. A fault that needs an operator stays with the leader, which meets it too.
-//! Both may copy while a report is on its way. Sequences and the check of each offset cover that.
+//! To *survey* a copy is to compare its end with the log on both clusters. A *place* maps offsets of the log to those on the standby, and only
+//! the leader may store one. A fault that needs an operator stays with the leader, which meets it too. The leader keeps its own share, stuck or not.
+//!
+//! Both may copy while a report is on its way. The standby drops a repeated batch by its sequence, and a copier verifies each offset that it gets.
+//! None of this takes a standby out of sync: only a wait does (`inquiry.rs`), or a copy that has stopped or differs.
 
 use super::Remark;
 
@@ -18,7 +21,7 @@ pub struct Custody {
     is_stuck: bool,
     /// Always `No` on a follower.
     taken: Taken,
-    /// What the other instances report. The leader keeps no stop of theirs.
+    /// What the other instances report. The leader ignores their stops, because it surveys those partitions itself.
     remark: Remark,
 }
 
@@ -27,17 +30,17 @@ enum Taken {
     #[default]
     No,
     /// The leader has neither copied it nor stored a place since.
-    Unchecked,
-    Checked,
+    Pending,
+    Progressed,
 }
 
 /// What an instance does for a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
-    /// It checks the copy and continues it.
+    /// It surveys the copy and continues it.
     Copy,
-    /// It checks the copy, and another instance continues it.
-    Check,
+    /// It surveys the copy, and another instance continues it.
+    Survey,
     /// Nothing.
     Leave,
 }
@@ -62,8 +65,8 @@ impl Custody {
     /// This instance has copied, has found nothing to copy, or stores a place.
     pub fn note_progress(&mut self) {
         self.is_stuck = false;
-        if self.taken == Taken::Unchecked {
-            self.taken = Taken::Checked;
+        if self.taken == Taken::Pending {
+            self.taken = Taken::Progressed;
         }
     }
 
@@ -72,9 +75,9 @@ impl Custody {
         self.is_stuck = false;
     }
 
-    /// On the leader: it has to check the partition itself, whoever copies it.
+    /// On the leader: it has to survey the partition itself, whoever copies it.
     pub fn take(&mut self) {
-        self.taken = Taken::Unchecked;
+        self.taken = Taken::Pending;
     }
 
     /// Takes what the others report now.
@@ -85,20 +88,24 @@ impl Custody {
         }
     }
 
-    /// What it becomes in this situation; `None`: it stays. `needs_operator`: by this instance's own checks.
+    /// What it becomes in this situation; `None`: it stays. `needs_operator`: by this instance's own surveys.
+    /// `is_announced`: an instance has sent a trouble as a fact, which has not expired.
     ///
     /// An outage of a cluster is nobody's trouble, or the leader would get all partitions at its end.
     pub fn next(
         &self,
         Situation { leads, is_up, is_fenced }: Situation,
         needs_operator: bool,
+        is_announced: bool,
     ) -> Option<Self> {
-        let is_asked = leads && is_up && self.remark.is_troubled;
+        let is_asked = leads && is_up && (self.remark.is_troubled || is_announced);
         let taken = match self.taken {
-            Taken::No if is_asked => Taken::Unchecked,
+            Taken::No if is_asked => Taken::Pending,
+            // The follower cannot take it back yet, has no copier, or would only meet the same fault.
             taken if is_asked || is_fenced || needs_operator => taken,
-            Taken::Unchecked if is_up => Taken::Unchecked,
-            Taken::No | Taken::Unchecked | Taken::Checked => Taken::No,
+            // The leader looks for the trouble itself. If it is stuck and the follower is well, the follower does better.
+            Taken::Pending if is_up && !self.is_stuck => Taken::Pending,
+            Taken::No | Taken::Pending | Taken::Progressed => Taken::No,
         };
         let is_stuck = self.is_stuck && is_up;
         ((is_stuck, taken) != (self.is_stuck, self.taken)).then(|| Self {
@@ -108,18 +115,18 @@ impl Custody {
         })
     }
 
-    /// On a follower, for a partition of its share. The leader copies all that it [has taken](Self::is_taken).
+    /// On a follower, for a partition of its share. The leader copies each one that matches the `taken` of its report.
     pub fn duty_of_follower(&self, needs_operator: bool) -> Duty {
         match (self.remark.is_taken, self.is_troubled(needs_operator)) {
             (false, _) => Duty::Copy,
-            (true, true) => Duty::Check,
+            (true, true) => Duty::Survey,
             (true, false) => Duty::Leave,
         }
     }
 
     /// See [`CopyReport::troubled`](crate::fleet::CopyReport::troubled).
     pub fn is_troubled(&self, needs_operator: bool) -> bool {
-        self.is_stuck || needs_operator || self.taken == Taken::Unchecked
+        self.is_stuck || needs_operator || self.taken == Taken::Pending
     }
 
     /// Whether this instance leads, and copies the partition in the place of another one.

@@ -34,7 +34,7 @@ pub enum Verdict {
     ActiveIsLost,
     /// It stays, because the copy is moving to instances that reach both clusters.
     WorkMoves,
-    /// It leaves, because no instance can copy to it.
+    /// It leaves, because no copier reaches both clusters.
     Unreachable,
     /// It leaves, because the copiers reach both clusters and have had their time.
     TooSlow,
@@ -51,7 +51,7 @@ impl Inquiry {
     /// Judges by the reports of one view.
     pub fn verdict(&self, reach: Reach<'_>, case: Case<'_>) -> Verdict {
         let ((active, active_check), (standby, standby_check)) = (&self.active, &self.standby);
-        // Further probes of a standby that all have missed would only make clients wait for their timeout.
+        // If all miss the standby already, waiting for its check would only delay clients.
         let is_missed_by_all = reach.count(standby, true) == 0;
         let knows_standby = is_missed_by_all || reach.has_answered(standby, *standby_check);
         if !knows_standby || !reach.has_answered(active, *active_check) {
@@ -62,6 +62,7 @@ impl Inquiry {
         }
         let may_move = !reach.is_settled(active) || !reach.is_settled(standby);
         if may_move && !is_missed_by_all {
+            // The next finding settles that, unless a link changes again meanwhile.
             return Verdict::WorkMoves;
         }
         match (reach.can_copy(case.copiers, [active, standby]), case.had_time) {

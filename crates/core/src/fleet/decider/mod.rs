@@ -8,13 +8,14 @@
 //!  each instance   assignment, leadership and stepping aside follow from the findings  ◀──────────────────────┘
 //! ```
 //!
-//! An instance *misses* a cluster if its probes fail. It is *cut off* if another instance reaches that cluster. A cluster that fails for all cuts nobody off.
-//! Only the leader makes findings (`check.rs`), and only it takes a standby out of sync for a wait (`inquiry.rs`).
-//! It also gets each single partition that its copier cannot continue (`custody.rs`), by the reports in `copies.rs`.
+//! A *chain* is a list of clusters, of which one is active. Each instance writes a *report* to etcd, and a *view* is one reading of all reports.
+//! For each cluster a report has a *contact*, which is the result of the last probes, and a *vote*, which waits out a stall and causes failovers.
+//! An instance *misses* a cluster if its probes fail. It is *cut off* if another instance reaches that cluster. A cluster that fails for all
+//! cuts nobody off. An instance *steps aside* by closing the connections of its clients.
 //!
-//! Each instance writes a *report* to etcd, and a *view* is one reading of all reports. This file has what follows from a view, so all instances
-//! compute the same. An instance *steps aside* by closing the connections of its clients. A standby's states are in
-//! `log/synchronous/membership.rs`, and the steps of a failover in `failover/moves.rs`.
+//! This file has what follows from a view, so all instances compute the same. Only the leader makes findings (`check.rs`), and only it takes a
+//! standby out of sync for a wait (`inquiry.rs`). It also takes over any partition whose copier is stuck (`custody.rs`, `copies.rs`).
+//! A standby's states are in `log/synchronous/membership.rs`, and the steps of a failover in `failover/moves.rs`.
 
 mod assignment;
 mod check;
@@ -49,11 +50,11 @@ pub struct Reach<'a> {
     decide: Decide,
 }
 
-/// How much an instance lacks. Earlier fields weigh more, and the least is best.
+/// The numbers of clusters that an instance lacks. Earlier fields weigh more, and the least is best.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Handicap {
     /// Active clusters that no failover is about to leave.
-    serving: usize,
+    active: usize,
     /// Clusters that most instances reach, so that a failover could go there.
     reached_by_most: usize,
     all: usize,
@@ -161,7 +162,7 @@ impl<'a> Reach<'a> {
     fn handicap(self, lacking: &Names<'_>) -> Handicap {
         let stays_active = |cluster: &str| self.is_active(cluster) && !self.is_about_to_be_left(cluster);
         Handicap {
-            serving: lacking.iter().filter(|cluster| stays_active(cluster)).count(),
+            active: lacking.iter().filter(|cluster| stays_active(cluster)).count(),
             reached_by_most: lacking.iter().filter(|cluster| self.is_majority(cluster, true)).count(),
             all: lacking.len(),
         }
@@ -169,11 +170,11 @@ impl<'a> Reach<'a> {
 
     /// Whether an instance should leave the lead to another one. `may_lead`: whether the one with this report could take it.
     ///
-    /// Only findings count against this instance, and doubts too against the others. So it cannot happen that all give way to each other.
+    /// This instance is judged by findings alone, and the others by their last probes too. So it cannot happen that all give way to each other.
     pub(super) fn has_better_leader(self, own: &str, may_lead: impl Fn(&Report) -> bool) -> bool {
         let mut lacking = self.cut_off_from(own);
         if self.decide == Decide::Leader {
-            // With `decide: leader`, its own probes are to cause a failover from an active cluster that it misses.
+            // With `decide: leader`, one that misses the active cluster keeps the lead, so that it can fail over.
             lacking.retain(|cluster| !self.is_active(cluster));
         }
         let handicap = self.handicap(&lacking);

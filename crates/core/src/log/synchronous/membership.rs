@@ -1,18 +1,18 @@
 //! Which standbys of a chain are in sync, as a state machine.
 //!
-//! ```text
-//!  Out ── Await ──▶ Joining ── CaughtUp ──▶ InSync
-//!   ▲ ▲                │                      │
-//!   │ └─ a fleet ──────┴─────── Behind ───────┤
-//!   └── stored ── Leaving ◀── one instance ───┘
-//! ```
+//! | from | input | to |
+//! | --- | --- | --- |
+//! | out | `Await` | joining |
+//! | joining | `CaughtUp` | in sync |
+//! | joining or in sync | `Behind` | in a fleet: out. On a single instance: leaving, and out once that is stored |
 //!
-//! Always true: if the stored state lists a standby as in sync, it has everything that clients were told, apart from its excepted topics.
-//! Such a topic takes the same steps out and back in.
+//! An *answer* is a response to a client about a synchronous topic: to a Produce with `acks=all`, a Fetch, a commit of offsets, or the end of a
+//! transaction. Always true: if the stored state lists a standby as in sync, it has everything that answers have told clients, apart from its
+//! *excepted* topics. A topic is excepted when only its copy has stopped or is slow. It takes the same steps out and back in.
 //!
-//! So answers must wait for a standby until the stored state no longer lists it. A fleet publishes only what is stored, which ensures that.
-//! A single instance publishes first, and needs `Leaving`. If a leader dies before its decision is stored, the standby is still listed, and
-//! answers still wait for it.
+//! So answers must wait for a standby until the stored state no longer lists it. An instance *publishes* a decision by applying it to its own
+//! connections. A fleet publishes only what is stored. A single instance publishes first, and needs `Leaving`. If a leader dies before its
+//! decision is stored, the standby is still listed, and answers still wait for it. After a switch all standbys are out.
 //!
 //! A *generation* counts the decisions of a fleet, and a *term* is one stay of a chain on a cluster. The *scope* is a checksum of the settings
 //! that say which topics are synchronous. After a change of it the leader takes all standbys out, and they join again.
@@ -71,12 +71,12 @@ enum Member {
 pub enum Input {
     /// It has caught up within `copy.synchronous.timeout` while no answer waited for it, so waiting for it will not stall clients.
     Await {
-        /// The present one.
+        /// The present scope.
         scope: u32,
     },
     /// It has all that was answered before a generation.
     CaughtUp {
-        /// That of its [`Input::Await`].
+        /// The generation in which its [`Input::Await`] was decided.
         generation: u64,
         /// The present in Unix time.
         now_ms: u64,

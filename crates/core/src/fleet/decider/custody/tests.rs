@@ -19,6 +19,8 @@ enum Cause {
     Place,
     /// The owner does not reach its broker.
     Link,
+    /// The leader does not.
+    LeadersLink,
     /// It needs an operator.
     Refusal,
 }
@@ -57,7 +59,8 @@ impl Written {
     fn report(self) -> Arc<CopyReport> {
         let set = |has: bool| PartitionSet::of(has.then_some(("orders", 0)));
         let [troubled, stopped, taken] = [self.is_troubled, self.is_stopped, self.is_taken].map(set);
-        Arc::new(CopyReport { troubled, stopped, taken, ..CopyReport::default() })
+        let reasons = self.is_stopped.then(|| ("orders".into(), "denied".into())).into_iter().collect();
+        Arc::new(CopyReport { troubled, stopped, reasons, taken, ..CopyReport::default() })
     }
 }
 
@@ -75,12 +78,13 @@ impl World {
         let (duty, instance) = (self.duty(at), &mut self.instances[at]);
         instance.needs_operator = duty == Duty::Copy && self.cause == Cause::Refusal;
         match (duty, self.cause) {
-            (Duty::Copy | Duty::Check, Cause::Place | Cause::Link) if at == OWNER => {
+            (Duty::Copy | Duty::Survey, Cause::Place | Cause::Link) if at == OWNER => {
                 instance.custody.note_stuck()
             }
-            (Duty::Check | Duty::Leave, _) => instance.custody.note_left(),
+            (Duty::Copy, Cause::LeadersLink) if at == LEADER => instance.custody.note_stuck(),
+            (Duty::Survey | Duty::Leave, _) => instance.custody.note_left(),
             (Duty::Copy, Cause::Refusal) => {}
-            (Duty::Copy, Cause::None | Cause::Link) => instance.custody.note_progress(),
+            (Duty::Copy, Cause::None | Cause::Link | Cause::LeadersLink) => instance.custody.note_progress(),
             (Duty::Copy, Cause::Place) => {
                 instance.custody.note_progress();
                 self.cause = Cause::None;
@@ -95,7 +99,7 @@ impl World {
             Event::Review(at) => {
                 let Instance { custody, needs_operator, .. } = &mut self.instances[at];
                 let situation = Situation { leads: at == LEADER, is_up: true, is_fenced: false };
-                *custody = custody.next(situation, *needs_operator).unwrap_or_else(|| custody.clone());
+                *custody = custody.next(situation, *needs_operator, false).unwrap_or_else(|| custody.clone());
             }
             Event::Write(at) => {
                 let Instance { custody, needs_operator, written } = &mut self.instances[at];
@@ -123,8 +127,8 @@ impl World {
     /// Whether exactly one instance that can copy has the partition, and the bystander knows its state.
     fn is_right(&self) -> bool {
         let duties = match self.cause {
-            Cause::None => [Duty::Leave, Duty::Copy],
-            Cause::Link => [Duty::Copy, Duty::Check],
+            Cause::None | Cause::LeadersLink => [Duty::Leave, Duty::Copy],
+            Cause::Link => [Duty::Copy, Duty::Survey],
             Cause::Refusal => [Duty::Copy, Duty::Leave],
             Cause::Place => return false,
         };
@@ -141,7 +145,7 @@ impl World {
         if is_at_rest && !self.is_right() {
             return Err("it rests in a wrong state".into());
         }
-        let causes = [Cause::None, Cause::Place, Cause::Link, Cause::Refusal];
+        let causes = [Cause::None, Cause::Place, Cause::Link, Cause::LeadersLink, Cause::Refusal];
         Ok(Next {
             is_goal: is_at_rest,
             steps,
@@ -165,7 +169,7 @@ fn the_leader_keeps_what_it_has_taken_until_the_fence_ends() {
     custody.take();
     custody.note_progress();
 
-    let next = |is_fenced| custody.next(Situation { leads: true, is_up: true, is_fenced }, false);
+    let next = |is_fenced| custody.next(Situation { leads: true, is_up: true, is_fenced }, false, false);
 
     assert_eq!([true, false].map(next), [None, Some(Custody::default())]);
 }
@@ -176,7 +180,7 @@ fn an_outage_of_a_cluster_ends_each_trouble_that_needs_no_operator() {
     custody.take();
     custody.note_stuck();
 
-    let next = custody.next(Situation { leads: true, is_up: false, is_fenced: false }, false);
+    let next = custody.next(Situation { leads: true, is_up: false, is_fenced: false }, false, false);
 
     assert_eq!(next, Some(Custody::default()));
 }
