@@ -337,3 +337,28 @@ fn apply(
     };
     Some(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::pending;
+    use tokio::sync::mpsc;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_switch_gets_the_ends_that_the_poller_has_after_it_has_given_up_a_silent_broker() {
+        let (finals, mut asked) = mpsc::unbounded_channel();
+        let asker = Asker::new(watch::channel(0).0, watch::channel(0).1, finals);
+        let standby = Side { asker, ..Side::of_one_broker(0, 1) };
+        let poller = async {
+            let ((_, reply), mut ends) = (asked.recv().await.expect("a request"), LogOffsets::default());
+            let silent_broker = pending::<()>();
+            let _ = timeout(ENDS_WAIT + ENDS_WAIT / 10, silent_broker).await;
+            ends.set(&"orders".into(), 0, 7);
+            drop(reply.send(ends));
+        };
+
+        let (ends, ()) = tokio::join!(Copiers::default().settle("east", false, None, Some(standby)), poller);
+
+        assert_eq!(ends.known.get("orders", 0), Some(7));
+    }
+}
