@@ -20,6 +20,7 @@ use pointsman_core::{
     },
     observe::replication::Discarded,
 };
+use pointsman_wire::BatchHeader;
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use tokio::{sync::oneshot, time::timeout};
 use uuid::Uuid;
@@ -178,11 +179,15 @@ impl Deliverer {
         (self.searches.remove(log).filter(holds).map(|search| search.searched).unwrap_or_default(), premises)
     }
 
-    /// What stands for the term of a waiting topic's late batches. With a third cluster that is not certain.
+    /// What stands for the term of a waiting topic's late batches.
     fn waiting_term(&self, log: &TopicPartition, place: &Span) -> Option<u32> {
+        self.late_term(place).filter(|_| self.link.view().topics.is_waiting(&log.0))
+    }
+
+    /// What stands for the term of the late batches of a place. With a third cluster that is not certain.
+    fn late_term(&self, place: &Span) -> Option<u32> {
         let (former, view) = (self.link.around.producers.as_ref()?.term.checked_sub(1)?, self.link.view());
-        (view.topics.is_waiting(&log.0) && view.sides.len() == 2 && place.cluster == self.link.target.id)
-            .then(|| RecentBatches::late(former))
+        (view.sides.len() == 2 && place.cluster == self.link.target.id).then(|| RecentBatches::late(former))
     }
 
     /// Reads both logs in full: the standby's from the offset `history` on, and the active cluster's up to `end`.
@@ -305,7 +310,9 @@ impl Deliverer {
             // After a cut these records would count as the delivery of earlier ones too.
             cuts::exclude(link, log, self.active.present_epoch(log).await?)?;
         }
+        let mut delivered = Vec::new();
         for batch in records.batches(order.batch_bytes)? {
+            let count = BatchHeader::parse(&batch).map_or(0, |header| header.records_count);
             let (side, mut admin) = self.active.admin(link.source.leader(log)?).await?;
             let _writing = link.begin_write().await;
             if hold.is_some_and(Hold::is_closed) {
@@ -317,10 +324,11 @@ impl Deliverer {
             {
                 return Err(Fault::transient("the topic was created again"));
             }
-            link.late_answer(
+            let offset = link.late_answer(
                 &log.0,
                 side.ask(admin.produce(&[(log.clone(), batch)], ACKS_MS)).await?.remove(log),
             )?;
+            delivered.push(order.open.number(offset)..order.open.number(offset + i64::from(count)));
         }
         if let count @ 1.. = records.count() {
             tracing::info!(
@@ -330,7 +338,12 @@ impl Deliverer {
                 "{count} late records were delivered"
             );
         }
-        for fact in batches {
+        // Before the standby can be in sync, which producers wait for with `refuse`.
+        let resendable = self.late_term(&order.place).into_iter().flat_map(|term| {
+            let fact = move |(producer, batches)| Fact::Copied((term, producer, log.clone()), batches);
+            records.resendable(&delivered).into_iter().map(fact)
+        });
+        for fact in batches.iter().chain(&Vec::from_iter(resendable)) {
             if let Fact::Copied(source, batches) = fact {
                 link.around.recent.learn(source, batches);
             }

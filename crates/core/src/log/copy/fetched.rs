@@ -111,12 +111,11 @@ impl Fetched {
         let within = batches.iter().filter(|batch| {
             batch.is_idempotent() && (span.real..span.end).contains(&batch.header.base_offset)
         });
-        let describe = |FetchedBatch { header, .. }: &FetchedBatch<'_>| {
-            let identity =
-                (header.producer_epoch, header.base_sequence, header.last_offset_delta.saturating_add(1));
-            (header.producer_id, (span.number(header.base_offset), identity))
-        };
-        within.map(describe).collect()
+        within
+            .map(|batch| {
+                (batch.header.producer_id, (span.number(batch.header.base_offset), batch.identity()))
+            })
+            .collect()
     }
 
     /// The bytes of its batches with a codec.
@@ -155,6 +154,12 @@ impl FetchedBatch<'_> {
     pub fn is_idempotent(&self) -> bool {
         let producer = self.header.producer_id;
         producer >= 0 && !self.header.is_transactional() && !Run::is_of_copier(producer)
+    }
+
+    /// Its producer epoch, its first sequence and its count of records.
+    pub(super) fn identity(&self) -> (i16, i32, i32) {
+        let header = &self.header;
+        (header.producer_epoch, header.base_sequence, header.last_offset_delta.saturating_add(1))
     }
 
     /// Whether it is the marker of a commit. The key of a control record has a length, a version and a type.

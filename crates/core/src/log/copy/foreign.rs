@@ -8,10 +8,17 @@ use super::{
     run::{self, Run},
     searched::Relevance,
 };
-use crate::log::{Rule, Span};
+use crate::{
+    fleet::facts::CopiedBatch,
+    limits::{COPY_WINDOW, SYNC_SHARED_PRODUCERS},
+    log::{Rule, Span},
+};
 use bytes::Bytes;
 use pointsman_wire::{crc::crc32c, record::Record};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::Range,
+};
 
 /// How long before a switch a batch in flight may have been made: more than the default `delivery.timeout.ms` of Java and librdkafka.
 const IN_FLIGHT_MS: i64 = 600_000;
@@ -56,6 +63,9 @@ pub struct ForeignRecords {
     notes: Vec<Note>,
     /// The producers that have written after clients left. All their records are direct ones.
     direct: BTreeSet<i64>,
+    /// With [`Discards::Everything`]: the last batches of each idempotent producer, with the numbers of the place. A timestamp cannot show that
+    /// one is direct. If it is not, its producer has got no answer, and resends it.
+    unanswered: BTreeMap<i64, VecDeque<CopiedBatch>>,
     /// The records that were not found in the log, by timestamp and checksum.
     unseen: BTreeMap<(i64, u32), VecDeque<usize>>,
     /// Of a table: the last record of each key.
@@ -91,6 +101,7 @@ impl ForeignRecords {
             is_table,
             notes,
             direct,
+            unanswered: BTreeMap::new(),
             unseen,
             keys,
             delivered: place.first,
@@ -117,7 +128,21 @@ impl ForeignRecords {
     }
 
     fn due(&self) -> Vec<&Late> {
-        self.lacking().filter(|(_, note)| !self.is_void(note)).map(|(late, _)| late).collect()
+        let all = self.read.records.iter().zip(&self.notes);
+        let is_due = |(late, note): &(&Late, &Note)| {
+            late.number >= self.delivered
+                && !self.is_void(note)
+                && (!note.is_covered || self.completes_batch(late, note))
+        };
+        all.filter(is_due).map(|(late, _)| late).collect()
+    }
+
+    /// Whether a record of a table is delivered although a later one replaces it. The answer to a resent batch gives each record an offset.
+    fn completes_batch(&self, late: &Late, note: &Note) -> bool {
+        let first = self.unanswered.get(&note.producer).and_then(VecDeque::front);
+        let record = Record { offset: late.number, timestamp: late.timestamp, content: &late.content };
+        first.is_some_and(|(first, _)| *first <= late.number)
+            && record.key().is_some_and(|key| self.has_key(key))
     }
 
     /// Takes a record of the log, and the producer of its batch.
@@ -172,6 +197,12 @@ impl Owed for ForeignRecords {
         // A delivery to that cluster has not waited for its copy.
         let may_be_void = is_old && is_discarded && !Run::is_of_copier(header.producer_id);
         self.look_ahead(batch);
+        let first = self.read.records.get(self.notes.len()).map(|late| late.number);
+        if let Some(first) = first.filter(|_| discards == Discards::Everything && batch.is_idempotent()) {
+            let last = self.unanswered.entry(header.producer_id).or_default();
+            last.push_back((first, batch.identity()));
+            last.drain(..last.len().saturating_sub(COPY_WINDOW));
+        }
         for (at, late) in self.read.records.iter().enumerate().skip(self.notes.len()) {
             self.notes.push(Note { producer: header.producer_id, is_old, may_be_void, is_covered: false });
             self.unseen.entry((late.timestamp, crc32c(&late.content))).or_default().push_back(at);
@@ -244,6 +275,18 @@ impl Owed for ForeignRecords {
         batches(&self.due(), batch_bytes, |batch, end| {
             run::foreign(batch, self.tail.tag, end - self.tail.first)
         })
+    }
+
+    /// A record with a newer value in the log is left out, so its batch gets the number of the next one. Resent, it would replace that value.
+    fn resendable(&self, delivered: &[Range<i64>]) -> Vec<(i64, Vec<CopiedBatch>)> {
+        let (due, numbers) = (self.due(), Vec::from_iter(delivered.iter().cloned().flatten()));
+        let place = |(first, identity): &CopiedBatch| {
+            Some((*numbers.get(due.partition_point(|late| late.number < *first))?, *identity))
+        };
+        let direct = self.unanswered.iter().filter(|(producer, _)| self.direct.contains(producer));
+        let placed =
+            direct.map(|(producer, batches)| (*producer, Vec::from_iter(batches.iter().filter_map(place))));
+        placed.filter(|(_, batches)| !batches.is_empty()).take(SYNC_SHARED_PRODUCERS).collect()
     }
 
     fn writer(&self) -> Writer {

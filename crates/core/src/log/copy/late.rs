@@ -12,12 +12,16 @@ use super::{
     searched::Relevance,
 };
 use crate::{
+    fleet::facts::CopiedBatch,
     limits::COPY_LATE_BYTES,
     log::{OPEN, Rule, Span},
 };
 use bytes::Bytes;
 use pointsman_wire::{codec::Codec, crc::crc32c, record::Record};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    ops::Range,
+};
 
 /// How far the clock of a producer may be ahead.
 pub(super) const SKEW_MS: i64 = 5_000;
@@ -67,6 +71,12 @@ pub trait Owed: Send + Sync {
 
     /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
     fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch>;
+
+    /// The batches that producers can still resend although these records stand for them, each with its producer id.
+    /// `delivered`: the numbers that each of the [`batches`](Self::batches) has got in the log.
+    fn resendable(&self, _delivered: &[Range<i64>]) -> Vec<(i64, Vec<CopiedBatch>)> {
+        Vec::new()
+    }
 
     /// The records with these keys are no longer due.
     fn drop_keys(&mut self, _: &DeletedKeys) {}
