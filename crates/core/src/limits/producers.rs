@@ -13,8 +13,8 @@ pub const OPENING_WAIT: Duration = Duration::from_secs(10);
 /// Pairs of producer and partition whose last batch a connection remembers after a switch or a migration: about 100 bytes each, so 1 MB.
 /// Batches of further ones wait for a lookup.
 pub const ARRIVALS: usize = 10_000;
-/// First batches in flight that a connection remembers, and as many refused batches of unknown topics: about 100 bytes each and a name of at
-/// most 249, so 1.4 MB together. Only the order guard keeps the order behind further ones.
+/// First batches in flight that a connection remembers, and as many refused batches of unknown topics and of renewed producers: about 100 bytes
+/// each and a name of at most 249, so 2.1 MB together. Only the order guard keeps the order behind further ones.
 pub const FIRST_BATCHES: usize = 2_000;
 /// How long a connection produces in a new term before it is redirected. Batches that the switch failed are resent by then: clients back
 /// off for 1 s at most (`retry.backoff.max.ms`).

@@ -44,6 +44,8 @@ const ENTRY: usize = 200;
 const PARTITION: usize = 80;
 /// A renewal is retried if it has no answer after this time.
 const RENEWAL: Duration = Duration::from_secs(1);
+/// The term of a transaction that can only abort, for example because two instances have begun it on different chains. No cluster has it.
+const LOST: i64 = i64::MAX;
 
 /// The transactional producers of one virtual cluster, as far as their requests went through here.
 #[derive(Debug, Default)]
@@ -66,6 +68,10 @@ struct Table {
     bytes: usize,
     /// For the present term of each chain.
     aliases: BTreeMap<i64, resumed::Aliases>,
+    /// How many renewals this instance has learnt of. The aliases of a term count as one.
+    renewals: u64,
+    /// That count when the newest aliases came.
+    resumed_as: u64,
     /// Those of former processes, until their terms end.
     restored: Vec<crate::failover::SavedRenewal>,
     /// The chains on which all instances have `copy.journal`, and whether they have manifests.
@@ -118,6 +124,8 @@ struct Holder {
     /// In a mesh: the client has begun a transaction without naming a topic, and no coordinator has confirmed it yet.
     deferred: bool,
     renewal: Renewal,
+    /// [`Table::renewals`] when it was done.
+    renewed_as: u64,
     /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
     begun: HashMap<TopicPartition, i32>,
     /// In a mesh: the topics of its transactions, and of its predecessors'.

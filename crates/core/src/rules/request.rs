@@ -84,12 +84,23 @@ pub struct PartitionRef {
     pub producer: Option<Producer>,
     /// Whether the client's leader epoch is of an older generation.
     pub fenced: bool,
-    /// Whether its first record batch belongs to a transaction.
-    pub transactional: bool,
+    /// `None`: its first record batch belongs to no transaction.
+    pub transactional: Option<Transactional>,
     /// The error that it gets instead of going to a broker, for example because its transaction must not reach the active cluster now.
     pub refused: Option<NonZero<i16>>,
     /// The epoch that an OffsetForLeaderEpoch asks for, if it belongs to another generation.
     pub older: Option<i32>,
+}
+
+/// The batch of a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transactional {
+    /// Nothing more is known.
+    Plain,
+    /// It was translated as the first one of its renewed producer in the partition, before that was decided.
+    AssumesBase,
+    /// It is refused until its client resends it. Perhaps nobody will, so no other batch waits for it.
+    MayBeAbandoned,
 }
 
 impl PartitionRef {
@@ -102,7 +113,7 @@ impl PartitionRef {
     pub(crate) fn note_batch(&mut self, records: &[u8]) {
         let batch = BatchHeader::parse(records);
         self.producer = batch.and_then(|b| Producer::of(&b));
-        self.transactional = batch.is_some_and(|b| b.is_transactional());
+        self.transactional = batch.is_some_and(|b| b.is_transactional()).then_some(Transactional::Plain);
     }
 }
 
@@ -557,8 +568,10 @@ impl<'a> Scanner<'a> {
         let Some(partition) = self.scan.partitions.last_mut() else { return };
         partition.note_batch(bytes);
         let place = self.scan.topics.get(partition.topic).map(|topic| (topic, partition.index));
-        if !self.cx.active.producer_ids.pass() {
-            producers::patch_batches(bytes, self.version, place, self.cx);
+        if !self.cx.active.producer_ids.pass()
+            && producers::patch_batches(bytes, self.version, place, self.cx)
+        {
+            partition.transactional = partition.transactional.and(Some(Transactional::AssumesBase));
         }
         note_forwarded(bytes, place, self.cx);
     }

@@ -153,6 +153,7 @@ impl Session {
         let mut session = Self {
             views: Views::new(virtual_cluster.clone()),
             mesh: Mesh::of(&virtual_cluster),
+            writes: Writes::new(virtual_cluster.home()),
             virtual_cluster,
             client: Client {
                 is_branch: false,
@@ -171,7 +172,6 @@ impl Session {
             origin: None,
             metering: Metering::new(&metrics.traffic),
             activity: Activity::default(),
-            writes: Writes::default(),
             reads: Reads::default(),
             awaiting: synchronous::Awaiting::default(),
             member: Member::default(),

@@ -9,11 +9,14 @@ use crate::{
         ADD_OFFSETS, ADD_PARTITIONS, END_TXN, INIT_PRODUCER_ID, TRANSACTIONAL, TXN_OFFSET_COMMIT, rig,
     },
 };
-use pointsman_core::{cluster::topology::CoordinatorKind, producers::producer_ids::ProducerIds};
+use pointsman_core::{
+    cluster::topology::CoordinatorKind, producers::producer_ids::ProducerIds, session::Session,
+};
 use pointsman_wire::{
     batch::BatchHeader,
     value::{Struct, Value},
 };
+use std::{mem, sync::Arc};
 
 fn given(id: i64, epoch: i16) -> Struct {
     Struct::new().with("ProducerId", id).with("ProducerEpoch", epoch)
@@ -295,4 +298,77 @@ fn a_producer_that_takes_up_kip_890_within_an_epoch_begins_at_sequence_0() {
     rig.ask(0, 12, &body);
 
     assert_eq!(of_batch(&rig.sent_one()), ((70, 4), 0));
+}
+
+/// Another connection, which takes the place of the rig's own when they are swapped.
+fn connection(rig: &Rig) -> Session {
+    Session::new(rig.view.clone(), Some(0), Arc::default()).with_client([127, 0, 0, 1].into(), rig.now)
+}
+
+/// A transaction begins on the new cluster. Returns its producer, and a connection that is older than its renewal.
+fn renewed_with_an_older_connection(rig: &mut Rig) -> ((i64, i16), Session) {
+    let producer = init(rig, 5, 0);
+    rig.switch();
+    let older = connection(rig);
+    rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
+    rig.reply();
+    renew(rig, 70, 4);
+    rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &Struct::new());
+    rig.reply();
+    (producer, older)
+}
+
+/// The sequence number that the broker gets for a batch, or the error that the client gets instead.
+fn write(rig: &mut Rig, producer: (i64, i16), sequence: i32, streamed: bool) -> Result<i32, i16> {
+    let body = produce_records(ONE, &sound(producer.0, sequence, TRANSACTIONAL, 50));
+    if streamed {
+        assert!(feed(rig, &frame(9, &body), [99]));
+    } else {
+        rig.ask(0, 9, &body);
+    }
+    let Some(sent) = rig.sent_pieces().0.pop() else { return Err(errors(0, &rig.reply())[0].2) };
+    rig.answer(&sent, &good(&sent));
+    rig.reply();
+    Ok(of_batch(&sent).1)
+}
+
+#[test]
+fn a_batch_that_its_client_has_abandoned_neither_reaches_the_new_cluster_nor_delays_the_next_one() {
+    for streamed in [false, true] {
+        let mut rig = rig();
+        let (producer, mut other) = renewed_with_an_older_connection(&mut rig);
+
+        mem::swap(&mut rig.session, &mut other);
+        let before = [3, 4].map(|sequence| write(&mut rig, producer, sequence, streamed));
+        mem::swap(&mut rig.session, &mut other);
+        let next = write(&mut rig, producer, 9, streamed);
+        mem::swap(&mut rig.session, &mut other);
+        let after = write(&mut rig, producer, 5, streamed);
+
+        assert_eq!((before, next, after), ([Err(6); 2], Ok(0), Err(6)));
+    }
+}
+
+#[test]
+fn a_connection_that_is_older_than_a_renewal_resends_its_first_batches_once() {
+    for streamed in [false, true] {
+        let mut rig = rig();
+        let (producer, older) = renewed_with_an_older_connection(&mut rig);
+        rig.session = older;
+
+        let written = [9, 10, 9, 10, 11].map(|sequence| write(&mut rig, producer, sequence, streamed));
+
+        assert_eq!(written, [Err(6), Err(6), Ok(0), Ok(1), Ok(2)]);
+    }
+}
+
+#[test]
+fn a_younger_connection_resends_nothing() {
+    let mut rig = rig();
+    let (producer, _) = renewed_with_an_older_connection(&mut rig);
+    rig.reconnect();
+
+    assert_eq!(write(&mut rig, producer, 9, false), Ok(0));
 }

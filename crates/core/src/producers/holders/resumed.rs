@@ -2,7 +2,7 @@
 //!
 //! Their aliases come from the stored state, so they hold on every instance and over a restart. The coordinator fences zombies.
 
-use super::{Holder, Holders, Identity, Open, Renewal, Table};
+use super::{Holder, Holders, Identity, LOST, Open, Renewal, Table, renewal::Base};
 use crate::{
     Now, TopicPartition,
     log::{Alias, ReplayStage, ReplayedTransaction},
@@ -115,6 +115,26 @@ impl Holders {
         }
         table.aliases.retain(|known, _| ProducerIds::chain_of(*known) != ProducerIds::chain_of(term));
         table.aliases.insert(term, aliases);
+        table.renewals += 1;
+        table.resumed_as = table.renewals;
+    }
+
+    /// A broker has found a gap before a batch. If its base was only guessed, the transaction has to abort, and the next one gets a renewal.
+    /// Returns whether that is so, also for the batches that were in flight behind it.
+    pub(crate) fn give_up_guess(&self, client: Identity, partition: &TopicPartition, term: i64) -> bool {
+        let mut table = self.table();
+        let Some((_, base)) = table.sequence_base(client, partition, term) else { return true };
+        if !matches!(base, Base::Guessed(_)) {
+            return false;
+        }
+        table
+            .holder(client)
+            .and_then(|holder| holder.open.as_mut())
+            .into_iter()
+            .for_each(|open| open.term = LOST);
+        table.announce(client.id);
+        table.announce_unaliased(client.id, term);
+        true
     }
 }
 
@@ -123,6 +143,11 @@ impl Table {
     pub(super) fn alias(&self, producer: i64, term: i64) -> Option<&(i16, Alias)> {
         let found = self.aliases.get(&term)?.get(&producer)?;
         self.producers.get(&producer).is_none_or(|holder| holder.moved_to.is_none()).then_some(found)
+    }
+
+    pub(super) fn remove_alias(&mut self, producer: i64, term: i64) {
+        self.aliases.entry(term).and_modify(|aliases| _ = aliases.remove(&producer));
+        self.restored.retain(|saved| (saved.client.0, saved.term) != (producer, term));
     }
 
     pub(super) fn replayed_base(
@@ -235,5 +260,29 @@ mod tests {
         holders.forget_all(crate::fleet::lockstep::Scope::Fleet);
 
         assert_eq!(send(10), Some(1));
+    }
+
+    #[test]
+    fn a_producer_whose_base_was_guessed_wrongly_aborts_once_and_is_renewed() {
+        let (holders, client, now) = (Holders::default(), Identity { id: 7, epoch: 0 }, Now::ZERO);
+        let [stored, unstored] = [0, 1].map(|index| (Arc::<str>::from("a"), index));
+        let begun = vec![(stored.clone(), 3)];
+        holders.restore_renewals(&[crate::failover::SavedRenewal {
+            term: 2,
+            client: (7, 0),
+            producer: (70, 0),
+            begun,
+        }]);
+        holders.resume(2, (ReplayStage::Accepted, Vec::new()), now);
+        holders.holds("sink", client, Now::from_secs(60), now);
+        holders.opened(client, 2, now);
+
+        let is_lost =
+            [&stored, &unstored, &stored].map(|partition| holders.give_up_guess(client, partition, 2));
+
+        assert_eq!((is_lost, holders.here(7, 2)), ([false, true, true], None));
+        assert_eq!(holders.next(client, 2, true, false, now), super::super::Next::Lost);
+        holders.ended(client);
+        assert_eq!(holders.next(client, 2, true, true, now), super::super::Next::Renew("sink".into()));
     }
 }

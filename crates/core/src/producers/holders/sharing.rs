@@ -10,7 +10,7 @@
 //! | renewal | the later step; of two claims that of the higher process id |
 //! | first sequence numbers, topics, the manifest | those of both |
 
-use super::{Holder, Holders, Identity, Open, Renewal, Table};
+use super::{Holder, Holders, Identity, LOST, Open, Renewal, Table};
 use crate::{
     Now, TopicPartition,
     fleet::lockstep::{Outlet, Scope},
@@ -24,9 +24,6 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-
-/// The term of a transaction that two instances have begun on different chains. No cluster has it.
-const TWO_CHAINS: i64 = i64::MAX;
 
 /// A partition, and the sequence number at which the client was when its id was renewed.
 type Begun = (TopicPartition, i32);
@@ -74,6 +71,8 @@ enum Change {
     Holder(Box<Entry>),
     Removed(Identity),
     Replaced(Identity),
+    /// A producer id has lost its alias in a term.
+    Unaliased(i64, i64),
     Leaving(BTreeSet<Arc<str>>),
 }
 
@@ -139,6 +138,7 @@ impl Holders {
         match change {
             Change::Leaving(topics) => table.set_leaving(topics, Some(from), now),
             Change::Replaced(producer) => table.note_replaced(producer),
+            Change::Unaliased(producer, term) => table.remove_alias(producer, term),
             Change::Holder(entry) if era == table.era => merged = table.merge(*entry, now),
             Change::Removed(producer) if table.holder(producer).is_some() => table.remove(producer.id),
             Change::Era | Change::Holder(_) | Change::Removed(_) => {}
@@ -214,6 +214,11 @@ impl Table {
     pub(super) fn announce_replaced(&mut self, producer: Identity) {
         self.note_replaced(producer);
         self.send(&Change::Replaced(producer));
+    }
+
+    pub(super) fn announce_unaliased(&mut self, producer: i64, term: i64) {
+        self.remove_alias(producer, term);
+        self.send(&Change::Unaliased(producer, term));
     }
 
     /// Only the instance that has begun a hold ends it.
@@ -306,7 +311,12 @@ impl Table {
         holder.succession = known.map_or(0, |known| known.0).max(entry.succession);
         let (id, number, manifest) =
             (entry.producer.id, entry.transaction.number, std::mem::take(&mut entry.manifest));
+        let renewal = holder.renewal;
         holder.merge(entry, now);
+        if holder.renewal != renewal {
+            self.renewals += 1;
+            holder.renewed_as = self.renewals;
+        }
         self.bytes += holder.bytes();
         self.moved += usize::from(holder.moved_to.is_some());
         let name = holder.name.clone();
@@ -385,7 +395,7 @@ impl Holder {
         if own.number == other.number
             && own.open_in.zip(other.open_in).is_some_and(|(own, other)| own != other)
         {
-            merged.open_in = Some(TWO_CHAINS);
+            merged.open_in = Some(LOST);
         }
         if merged.number != own.number {
             self.manifest = Manifest::default();

@@ -31,7 +31,7 @@ impl Scan {
     /// The right on all its topics with which [`judge_partitions`] refuses nothing; `None`: it needs others too.
     pub(crate) fn sufficient_right(&self, key: ApiKey) -> Option<Operation> {
         let Some(Check::Topics(operation)) = check(key.0) else { return None };
-        self.partitions.iter().all(|partition| !partition.transactional).then_some(operation)
+        self.partitions.iter().all(|partition| partition.transactional.is_none()).then_some(operation)
     }
 }
 
@@ -60,7 +60,7 @@ pub fn judge_partitions(
         let mut may_write =
             || transactional_id(version, body).is_some_and(|id| guard.may(Write, TransactionalId, id));
         if earlier.last().is_some_and(|earlier| earlier.refused == code)
-            || (partitions.iter().any(|partition| partition.transactional) && !may_write())
+            || (partitions.iter().any(|partition| partition.transactional.is_some()) && !may_write())
         {
             partitions.iter_mut().for_each(|partition| partition.refused = code);
             return true;

@@ -68,37 +68,47 @@ impl Scanner<'_> {
     }
 }
 
-/// Patches all batches of a partition.
+/// Patches all batches of a partition. Returns whether that [assumes a base](super::Transactional::AssumesBase).
 pub(super) fn patch_batches(
     bytes: &mut [u8],
     version: i16,
     place: Option<(&TopicRef, i32)>,
     cx: &Context<'_>,
-) {
+) -> bool {
+    let mut assumes_base = false;
     // What follows a batch that is no batch is left as it is: the broker will refuse it.
     _ = Batches::new(bytes.len()).patch_headers(bytes, |bytes, _| {
         if let Some(header) = BatchHeader::parse(bytes) {
-            patch_batch(bytes, &header, version, place, cx);
+            assumes_base |= patch_batch(bytes, &header, version, place, cx);
         }
     });
+    assumes_base
 }
 
 /// Puts the producer that the active cluster knows into a batch, of which at least the header is there.
-/// `version`: that of its Produce; `place`: its topic and partition.
+/// `version`: that of its Produce; `place`: its topic and partition. Returns whether it assumes a base.
 pub(crate) fn patch_batch(
     bytes: &mut [u8],
     header: &BatchHeader,
     version: i16,
     place: Option<(&TopicRef, i32)>,
     cx: &Context<'_>,
-) {
+) -> bool {
     let client = Identity { id: header.producer_id, epoch: header.producer_epoch };
     let (ids, sequence) = (&cx.active.producer_ids, header.base_sequence);
     let (holders, begins) = (&cx.chain.commits.holders, transactions::begins(ApiKey::PRODUCE, version));
     let renewed = place
         .and_then(|(topic, index)| Some((topic.name.as_ref()?, index)))
         .filter(|_| header.is_transactional() && cx.is_foreign(client.id))
-        .and_then(|place| holders.batch(client, sequence, begins, place, ids.term()));
+        .and_then(|place| match begins {
+            true => {
+                holders.batch(client, sequence, begins, place, ids.term()).map(|sent| (sent.0, Some(sent.1)))
+            }
+            // Only its session knows whether it may decide the base.
+            false => holders.decided_batch(client, sequence, place, ids.term()),
+        });
+    let assumes_base = matches!(renewed, Some((_, None)));
+    let renewed = renewed.map(|(here, sequence)| (here, sequence.unwrap_or(0)));
     let migrated = cx.virtual_cluster.migrated().filter(|_| !header.is_transactional());
     let placement = migrated.and_then(|all| all.get(place?.0.name.as_deref()?));
     let id = || placement.map_or_else(|| ids.upstream(client.id), |of| ids.after_moves(client.id, of.moves));
@@ -107,6 +117,7 @@ pub(crate) fn patch_batch(
         let patched = patch_producer(bytes, upstream.0.id, upstream.0.epoch, upstream.1);
         debug_assert!(patched, "the header is there");
     }
+    assumes_base
 }
 
 /// Notes the fingerprint of the batch that these records begin with.

@@ -314,6 +314,7 @@ impl Session {
             session.client.quirks = self.client.quirks;
             session.awaiting.is_exempt = self.awaiting.is_exempt;
             session.access = self.access.of_branch();
+            session.writes = self.writes.of_branch();
             *place = Some(Box::new(Branch {
                 session,
                 waiting: VecDeque::new(),

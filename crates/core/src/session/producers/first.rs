@@ -25,7 +25,7 @@ use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 use uuid::Uuid;
 
 /// Kafka's limit for the name of a topic, in bytes.
-const LONGEST_NAME: usize = 249;
+pub(super) const LONGEST_NAME: usize = 249;
 
 /// Producer id and epoch, partition, and the topic's id or name, whichever the client has sent.
 type Key = (i64, i16, i32, Uuid, Option<Arc<str>>);

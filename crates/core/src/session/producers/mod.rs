@@ -1,5 +1,6 @@
 //! Producers over a switch: their first batches, the order of the others, their slots, and their transactions.
 
+mod abandoned;
 mod first;
 pub(super) mod opening;
 mod order;
@@ -7,6 +8,7 @@ mod redirect;
 pub(super) mod transactions;
 
 use crate::{Now, producers::holders::Identity, snapshot::Chain};
+use abandoned::Liveness;
 use first::FirstBatches;
 
 /// What the producers of a connection have written, beyond a single request.
@@ -16,11 +18,22 @@ pub(crate) struct Writes {
     redirects: Option<Box<redirect::Redirects>>,
     arrivals: opening::Arrivals,
     first_batches: FirstBatches,
+    liveness: Liveness,
     /// The producer whose renewal waits until peers know of it.
     claimed: Option<Identity>,
 }
 
 impl Writes {
+    /// For a connection that opens now.
+    pub(super) fn new(chain: &Chain) -> Self {
+        Self { liveness: Liveness::new(chain.commits.holders.renewals()), ..Self::default() }
+    }
+
+    /// A branch is as old as its client's connection.
+    pub(super) fn of_branch(&self) -> Self {
+        Self { liveness: self.liveness.clone(), ..Self::default() }
+    }
+
     pub(super) fn adopt(&mut self, before: &Chain, after: &Chain, now: Now) {
         self.arrivals.adopt(before, after, now);
     }

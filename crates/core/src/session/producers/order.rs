@@ -1,12 +1,15 @@
 //! Applies the [`OrderGuard`] to a connection: refuses the batches that must wait, and reports the answers to the others.
 
 use crate::{
-    Now,
+    Now, TopicPartition,
     cluster::topology::Topology,
-    producers::order_guard::{OrderGuard, SENT_AGAIN, Way},
+    producers::{
+        holders::Identity,
+        order_guard::{OrderGuard, Producer, SENT_AGAIN, Way},
+    },
     rules::{
         Context, Side,
-        request::{PartitionRef, Scan, TopicRef},
+        request::{PartitionRef, Scan, TopicRef, Transactional},
         response::Translated,
     },
     session::{
@@ -100,6 +103,9 @@ impl Session {
     /// Reports the answer to a batch to the order guard. That of an unknown topic stays with the connection, because clients can invent any
     /// number of names. So does one in front of a mesh, where no chain has seen the batch.
     fn note_answer(&mut self, topic: &TopicRef, partition: &PartitionRef, code: i16, now: Now) {
+        if partition.transactional == Some(Transactional::MayBeAbandoned) {
+            return;
+        }
         let known = topic.name.as_ref().filter(|name| self.mesh.is_none() && self.chain_has(name));
         if let Some((producer, name)) = partition.producer.zip(known) {
             self.order_guard().answered(producer, name, partition.index, code, now);
@@ -143,8 +149,10 @@ impl Session {
 
     /// A batch can reach a new leader while the former one has yet to refuse the batch before it. A direct client sends both to the former
     /// leader, so both get its error. After a gap librdkafka would begin a new epoch, and write its unanswered batches twice.
+    ///
+    /// In a transaction a gap is fatal for librdkafka. If a guessed base has caused it, the producer is told to abort instead.
     #[cold]
-    pub(crate) fn hide_overtaking(&self, done: &mut Exchange, now: Now) {
+    pub(crate) fn hide_sequence_gaps(&self, done: &mut Exchange, now: Now) {
         let (State::Ready(frame), scan, guard) = (&done.state, &done.scan, self.order_guard()) else {
             return;
         };
@@ -154,17 +162,27 @@ impl Session {
             return;
         };
         visit_answers(scan, &mut body, |partition, answer| {
-            if let Some((batch, topic)) = partition.producer.zip(scan.topics[partition.topic].name.as_ref())
-                && answer.i16("ErrorCode") == error::OUT_OF_ORDER_SEQUENCE_NUMBER
-                && guard.has_earlier(batch, topic, partition.index, now)
-            {
+            let has_gap = answer.i16("ErrorCode") == error::OUT_OF_ORDER_SEQUENCE_NUMBER;
+            let batch = partition.producer.filter(|_| has_gap);
+            let Some((batch, topic)) = batch.zip(scan.topics[partition.topic].name.as_ref()) else { return };
+            if guard.has_earlier(batch, topic, partition.index, now) {
                 answer.set("ErrorCode", error::NOT_LEADER_OR_FOLLOWER);
                 guard.answered(batch, topic, partition.index, error::NOT_LEADER_OR_FOLLOWER, now);
+            } else if self.gives_up_alias(batch, &(topic.clone(), partition.index)) {
+                answer.set("ErrorCode", self.client.quirks.lost_transaction(ApiKey::PRODUCE, done.version));
             }
         });
         if let Ok(frame) = value::encode_response(ApiKey::PRODUCE.0, done.version, correlation, &body) {
             done.state = State::Ready(frame.into());
         }
+    }
+
+    /// Takes a batch that has met a gap. Returns whether its transaction is lost, because the base of its partition is.
+    fn gives_up_alias(&self, batch: Producer, partition: &TopicPartition) -> bool {
+        let Some(view) = self.view(Side::Produce).filter(|_| batch.is_transactional) else { return false };
+        let (cx, producer) = (view.context(), Identity { id: batch.id, epoch: batch.epoch });
+        let term = cx.active.producer_ids.term();
+        cx.is_foreign(batch.id) && cx.chain.commits.holders.give_up_guess(producer, partition, term)
     }
 }
 

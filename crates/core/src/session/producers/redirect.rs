@@ -85,5 +85,5 @@ impl Redirects {
 
 /// Whether a batch is sure to be resent in order. That of a transaction is not, because the transaction may be aborted first.
 fn may_refuse(partition: &PartitionRef) -> bool {
-    partition.producer.is_some() && !partition.transactional && partition.refused.is_none()
+    partition.producer.is_some() && partition.transactional.is_none() && partition.refused.is_none()
 }

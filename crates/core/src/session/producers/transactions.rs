@@ -47,7 +47,7 @@ impl Session {
     pub(crate) fn check_transactional_batches(&mut self, request: &mut Request<'_, impl Form>) -> Verdict {
         let Some(exchange) = self.exchange_of(request.id) else { return Ok(()) };
         let (partitions, first) = (&exchange.scan.partitions, request.form.first());
-        if partitions[first..].iter().any(|partition| partition.transactional) {
+        if partitions[first..].iter().any(|partition| partition.transactional.is_some()) {
             for number in first..partitions.len() {
                 self.check_batch(request.id, number, request.now, request.out);
             }
@@ -169,7 +169,7 @@ impl Session {
     /// Decides whether the batch of a partition may go to the active cluster, if it belongs to a transaction.
     fn check_batch(&mut self, id: ExchangeId, number: usize, now: Now, out: &mut Output) {
         let Some(exchange) = self.exchange_of(id) else { return };
-        let concerned = |p: &&PartitionRef| p.transactional && p.refused.is_none();
+        let concerned = |p: &&PartitionRef| p.transactional.is_some() && p.refused.is_none();
         let Some(partition) = exchange.scan.partitions.get(number).filter(concerned) else { return };
         let (Some(batch), version) = (partition.producer, exchange.version) else { return };
         let producer = Identity { id: batch.id, epoch: batch.epoch };
@@ -179,17 +179,8 @@ impl Session {
         let foreign = cx.is_foreign(producer.id)
             && cx.renewed(producer.id).is_none_or(|renewed| renewed.epoch != producer.epoch);
         let holders = &cx.chain.commits.holders;
-        if let Some(topic) = exchange
-            .scan
-            .topics
-            .get(partition.topic)
-            .and_then(|topic| topic.name.as_ref())
-            .filter(|_| !foreign && cx.is_foreign(producer.id))
-        {
-            // A streamed batch is translated later, and peers must have its first sequence number before.
-            let term = cx.active.producer_ids.term();
-            let begins = transactions::begins(ApiKey::PRODUCE, version);
-            holders.batch(producer, batch.sequence, begins, (topic, partition.index), term);
+        if !foreign && cx.is_foreign(producer.id) && !self.decide_base(id, number, &cx) {
+            return;
         }
         let refused = self.next(id, producer, foreign, (ApiKey::PRODUCE, version), now, out).err();
         out.awaits = out.awaits.max(holders.last_update(producer.id));
@@ -250,6 +241,10 @@ impl Session {
         }
         match commits.holders.next(producer, ids.term(), foreign, begins, now) {
             Next::Pass => {
+                if key != ApiKey::PRODUCE {
+                    let renewal = || commits.holders.renewal_number(producer);
+                    self.writes.liveness.note_passed(producer, ids.term(), renewal);
+                }
                 out.signals.extend(commits.holders.has_unsaved_renewals().then_some(Signal::Renewed));
                 if self.client.is_branch && begins {
                     self.note_transaction_topic(id, producer.id);
@@ -262,6 +257,8 @@ impl Session {
         }
         if key == ApiKey::PRODUCE {
             commits.holders.refused_batch(producer.id, now);
+        } else {
+            self.writes.liveness.note_deferred(producer, ids.term());
         }
         Err(transactions::later(key))
     }

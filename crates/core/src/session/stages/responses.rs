@@ -67,7 +67,7 @@ impl Session {
         match done.rule.key {
             ApiKey::PRODUCE => {
                 if done.scan.has_sequence_gap {
-                    self.hide_overtaking(done, now);
+                    self.hide_sequence_gaps(done, now);
                 }
                 self.track_producer(done);
             }

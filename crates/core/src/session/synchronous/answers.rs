@@ -115,8 +115,8 @@ impl Session {
         let timeout = synchronous.copy.synchronous.timeout;
         let until = now + if Rule::Decision.holds() { timeout + SYNC_DECISION } else { timeout / 2 };
         // Only the commit of a transaction promises its batches.
-        let is_spared =
-            synchronous.lets_transactions_end() && scan.partitions.iter().all(|batch| batch.transactional);
+        let is_spared = synchronous.lets_transactions_end()
+            && scan.partitions.iter().all(|batch| batch.transactional.is_some());
         let needs_standby = (key == ApiKey::PRODUCE && !is_spared) || entry.committer.is_some();
         let mut held = Held { term: synchronous.term, since: now, until, needs_standby, ..Held::default() };
         let reading = Reading { session: self, synchronous: &synchronous, cx: &cx, answer: &answer };

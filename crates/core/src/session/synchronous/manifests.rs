@@ -29,7 +29,7 @@ impl Session {
     pub(crate) fn extend_manifest(&self, done: &Exchange, out: &mut Output) {
         let is_produce = done.rule.key == ApiKey::PRODUCE;
         if done.note.is_some()
-            || (is_produce && done.scan.partitions.first().is_some_and(|entry| entry.transactional))
+            || (is_produce && done.scan.partitions.first().is_some_and(|entry| entry.transactional.is_some()))
         {
             out.awaits = out.awaits.max(self.list_in_manifest(done));
         }

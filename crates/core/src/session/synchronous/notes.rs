@@ -54,7 +54,8 @@ impl Session {
 
 /// The note of an answered Produce, if that belongs to a transaction.
 pub(super) fn of_produce(scan: &Scan, cx: &Context<'_>) -> Option<Box<Note>> {
-    let sent = || scan.partitions.iter().filter(|entry| entry.transactional && entry.refused.is_none());
+    let sent =
+        || scan.partitions.iter().filter(|entry| entry.transactional.is_some() && entry.refused.is_none());
     let batch = sent().find_map(|entry| entry.producer)?;
     let (client, holders) = (Identity { id: batch.id, epoch: batch.epoch }, &cx.chain.commits.holders);
     let bases = sent().filter_map(|entry| partition(scan, entry)).map(|partition| {

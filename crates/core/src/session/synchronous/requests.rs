@@ -63,7 +63,7 @@ impl Session {
         let id = request.id;
         let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
         // The journal has to know of a transaction's other topics too.
-        if synchronous.has_journal() && scan.partitions.iter().any(|batch| batch.transactional) {
+        if synchronous.has_journal() && scan.partitions.iter().any(|batch| batch.transactional.is_some()) {
             self.awaiting.entries.entry(id).or_default();
         }
         let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
@@ -79,13 +79,13 @@ impl Session {
             .filter(|batch| batch.refused.is_none() && may_cover(synchronous, &topics[batch.topic]))
         {
             let topic = topics[batch.topic].name.as_deref().unwrap_or_default();
-            let is_spared = batch.transactional && synchronous.lets_transactions_end();
+            let is_spared = batch.transactional.is_some() && synchronous.lets_transactions_end();
             if synchronous.refuses_topic(topic) && (!is_spared || synchronous.unprotected.contains_key(topic))
             {
                 batch.refused = NonZero::new(NOT_ENOUGH_REPLICAS);
             }
             // The commit of a transaction waits for its batches.
-            if !batch.transactional {
+            if batch.transactional.is_none() {
                 self.awaiting.entries.entry(id).or_default().is_unordered |= batch.producer.is_none();
             }
         }
@@ -135,7 +135,7 @@ impl Session {
         for id in self.pipeline.ids() {
             let Some((exchange, view)) = self.exchange_of(id).zip(self.view_of(id)) else { continue };
             let is_plain = exchange.rule.key == ApiKey::PRODUCE
-                && !exchange.scan.partitions.iter().any(|of| of.transactional);
+                && !exchange.scan.partitions.iter().any(|of| of.transactional.is_some());
             if is_plain || APIS.contains(&exchange.rule.key) {
                 let committer = committer(&exchange.scan, &view.context());
                 self.awaiting.entries.entry(id).or_default().committer = committer;
