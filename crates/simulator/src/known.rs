@@ -25,10 +25,7 @@ pub(crate) enum Met {
 
 /// When a fault is fixed, delete its row and each call of [`avoids`] with its name. Its case then has to pass.
 pub(crate) const ALL: &[Known] = &[
-    known("client-write-arrives-after-a-switch", 5..8, Kind::AbortedRead),
-    known("unanswered-write-and-a-fast-clock", 0..4, Kind::Duplicate),
     known("clients-reach-only-a-cut-off-instance", 0..2, Kind::Unserved),
-    known("crash-right-after-a-switch", 1..12, Kind::Dead),
     known("stale-member-blocks-copied-commits", 0..6, Kind::Reread),
     known("old-cluster-fails-after-a-switch", 0..5, Kind::Reread),
     known("shared-cluster-is-replaced-after-a-migration", 0..5, Kind::Uncopied),

@@ -60,7 +60,7 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
 }
 
 /// The cases of cuts between sites, each with its seed.
-const CUTS: [(&str, u64); 12] = [
+const CUTS: [(&str, u64); 14] = [
     ("two-instances-lose-the-active-cluster", 0),
     ("refuse-waits-for-a-transaction", 0),
     ("refuse-without-a-journal", 0),
@@ -72,8 +72,10 @@ const CUTS: [(&str, u64); 12] = [
     ("peers-are-cut-after-a-failover", 0),
     ("leader-loses-a-synchronous-standby", 0),
     ("site-of-the-active-cluster-is-deaf", 0),
-    // This seed delays only batches outside of transactions.
+    // Seed 1 delays only batches outside of transactions, and seed 6 also one of a transaction.
     ("client-write-arrives-after-a-switch", 1),
+    ("client-write-arrives-after-a-switch", 6),
+    ("unanswered-write-and-a-fast-clock", 0),
 ];
 
 #[test]
@@ -81,6 +83,11 @@ fn work_goes_to_the_instances_that_reach_the_clusters() {
     for (case, seed) in CUTS {
         simulate(&format!("--case {case} --seed {seed}"));
     }
+}
+
+#[test]
+fn a_crash_before_a_renewal_is_stored_kills_no_producer() {
+    simulate("--case crash-right-after-a-switch --seed 5");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! Each request goes to a random instance, as behind a load balancer.
 
 use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error, id_of, lock, record};
-use crate::{known, machine::Machine, sys};
+use crate::{machine::Machine, sys};
 use bytes::Bytes;
 use pointsman_core::log::copy::Fetched;
 pub(crate) use pointsman_sandbox::client::transaction::error_code;
@@ -64,9 +64,11 @@ struct Client {
     sends_offsets: bool,
     /// The last transaction was aborted on purpose, so the next one is not.
     has_aborted: bool,
-    /// Like librdkafka, it gives up its producer at OUT_OF_ORDER_SEQUENCE_NUMBER. Java aborts, and goes on.
-    is_strict: bool,
-    /// It has had that error.
+    /// A closed connection can still deliver what it holds.
+    lingers: bool,
+    /// An EndTxn may be among that. Before KIP-890 it would end a later transaction on any cluster, unless that has a new epoch.
+    has_abandoned_end: bool,
+    /// It has had OUT_OF_ORDER_SEQUENCE_NUMBER, at which librdkafka gives up its producer. Java aborts, and goes on.
     is_dead: bool,
     rng: Rng,
 }
@@ -154,7 +156,8 @@ impl Applications {
             timeout_ms: self.timeout_ms(),
             sends_offsets: self.setup.sites.is_some_and(|sites| sites.sends_offsets),
             has_aborted: false,
-            is_strict: self.setup.sites.is_some() || !known::avoids("crash-right-after-a-switch"),
+            lingers: self.setup.sites.is_some_and(|sites| !sites.lingering.is_zero()),
+            has_abandoned_end: false,
             is_dead: false,
             rng,
         }
@@ -164,7 +167,8 @@ impl Applications {
 impl Client {
     /// Returns the producer for the next transaction.
     async fn transact(&mut self, producer: Option<Stamp>, number: u64) -> Result<Stamp, String> {
-        let mut producer = match producer {
+        let needs_epoch = mem::take(&mut self.has_abandoned_end);
+        let mut producer = match producer.filter(|_| !needs_epoch) {
             Some(producer) => producer,
             None => self.init().await?,
         };
@@ -297,7 +301,7 @@ impl Client {
             match self.send(api, request).await.map(|answer| (error_code(&answer), answer)) {
                 Some((None, answer)) => return Ok(answer),
                 Some((Some(code), _)) if !codes::retriable(code) && code != CONCURRENT_TRANSACTIONS => {
-                    self.is_dead = self.is_strict && code == OUT_OF_ORDER_SEQUENCE_NUMBER;
+                    self.is_dead = code == OUT_OF_ORDER_SEQUENCE_NUMBER;
                     return Err(format!("API {}: error {code}", api.0));
                 }
                 _ => sleep(BACKOFF).await,
@@ -315,6 +319,7 @@ impl Client {
         }
         let answer = self.connections[&at].call(key, version, request).await;
         tracing::debug!("API {key} of transactions at i{at}: error {:?}", answer.as_ref().map(error_code));
+        self.has_abandoned_end |= self.lingers && key == END_TXN.0 && answer.is_err();
         answer.ok()
     }
 }

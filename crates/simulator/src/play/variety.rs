@@ -15,7 +15,6 @@ use pointsman_testkit::{
     rng::Rng,
     sites::{self, Node, written::Written},
 };
-use std::time::Duration;
 
 /// Pointsman takes a late record for a direct write if it is stamped this long after the failover.
 const TRUSTED_MS: i64 = 5_000;
@@ -27,7 +26,6 @@ impl Play {
         if has_strays && known::avoids("stray-write-and-a-slow-clock") {
             self.stage.setup.variety.clocks = Clocks::default();
         }
-        self.avoid_faults_of_cuts(steps);
         let may_return = steps.iter().filter(|step| matches!(step.event, Event::Outgrow { .. })).count() > 1;
         if may_return && known::avoids("switch-points-fail-over-and-back") {
             // An idle partition cannot outgrow its log on the former cluster.
@@ -128,21 +126,6 @@ impl Play {
             && cuts(event, |node| matches!(node, Node::Cluster(_)));
         let is_clean = setup.synchronous == Some(Synchronous::Clean) && !may_be_forced;
         setup.is_replicated && !is_clean && self.may_fail_over(event)
-    }
-
-    fn avoid_faults_of_cuts(&mut self, steps: &[Step]) {
-        let setup = &mut self.stage.setup;
-        let Some(sites) = &mut setup.sites else { return };
-        if setup.has_transactions
-            && steps.iter().any(|step| cuts(step.event, |node| matches!(node, Node::Clients(_))))
-            && known::avoids("client-write-arrives-after-a-switch")
-        {
-            sites.lingering = Duration::ZERO;
-        }
-        if setup.refuses_without_standby && known::avoids("unanswered-write-and-a-fast-clock") {
-            setup.variety.clocks = Clocks::default();
-            setup.variety.skews_ms = setup.variety.skews_ms.map(|skew| skew.min(0));
-        }
     }
 
     fn may_fail_over(&self, event: Event) -> bool {
