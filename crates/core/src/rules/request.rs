@@ -99,8 +99,6 @@ pub enum Transactional {
     Plain,
     /// It was translated as the first one of its renewed producer in the partition, before that was decided.
     AssumesBase,
-    /// It is refused until its client resends it. Perhaps nobody will, so no other batch waits for it.
-    MayBeAbandoned,
 }
 
 impl PartitionRef {

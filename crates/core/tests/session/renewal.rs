@@ -16,7 +16,7 @@ use pointsman_wire::{
     batch::BatchHeader,
     value::{Struct, Value},
 };
-use std::{mem, sync::Arc};
+use std::{mem, sync::Arc, time::Duration};
 
 fn given(id: i64, epoch: i16) -> Struct {
     Struct::new().with("ProducerId", id).with("ProducerEpoch", epoch)
@@ -335,7 +335,7 @@ fn write(rig: &mut Rig, producer: (i64, i16), sequence: i32, streamed: bool) -> 
 }
 
 #[test]
-fn a_batch_that_its_client_has_abandoned_neither_reaches_the_new_cluster_nor_delays_the_next_one() {
+fn a_batch_that_its_client_has_abandoned_does_not_reach_the_new_cluster() {
     for streamed in [false, true] {
         let mut rig = rig();
         let (producer, mut other) = renewed_with_an_older_connection(&mut rig);
@@ -343,11 +343,28 @@ fn a_batch_that_its_client_has_abandoned_neither_reaches_the_new_cluster_nor_del
         mem::swap(&mut rig.session, &mut other);
         let before = [3, 4].map(|sequence| write(&mut rig, producer, sequence, streamed));
         mem::swap(&mut rig.session, &mut other);
+        let early = write(&mut rig, producer, 9, streamed);
+        rig.now += Duration::from_secs(3);
         let next = write(&mut rig, producer, 9, streamed);
         mem::swap(&mut rig.session, &mut other);
         let after = write(&mut rig, producer, 5, streamed);
 
-        assert_eq!((before, next, after), ([Err(6); 2], Ok(0), Err(6)));
+        assert_eq!((before, early, next, after), ([Err(6); 2], Err(6), Ok(0), Err(6)));
+    }
+}
+
+#[test]
+fn a_batch_on_a_younger_connection_does_not_overtake_one_that_was_refused_on_an_older() {
+    for streamed in [false, true] {
+        let mut rig = rig();
+        let (producer, mut other) = renewed_with_an_older_connection(&mut rig);
+        mem::swap(&mut rig.session, &mut other);
+        assert_eq!(write(&mut rig, producer, 7, streamed), Err(6));
+        mem::swap(&mut rig.session, &mut other);
+
+        let written = [8, 7, 8].map(|sequence| write(&mut rig, producer, sequence, streamed));
+
+        assert_eq!(written, [Err(6), Ok(0), Ok(1)]);
     }
 }
 

@@ -156,7 +156,10 @@ impl Table {
         term: i64,
         partition: &TopicPartition,
     ) -> Option<i32> {
-        self.alias(client.id, term).filter(|(epoch, _)| *epoch == client.epoch)?.1.begun_in(partition)
+        let (epoch, alias) = self.alias(client.id, term)?;
+        // An instance can have missed the end of the alias, and know the renewal that has followed it.
+        let is_current = *epoch == client.epoch && self.here(client.id, term)?.here == alias.producer.into();
+        alias.begun_in(partition).filter(|_| is_current)
     }
 
     /// Before producers are forgotten: an alias outlasts that, so it takes the sequence numbers that were chosen under it since the replay.

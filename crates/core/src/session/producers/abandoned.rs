@@ -6,7 +6,7 @@
 //! refused, and only a client can resend it there.
 
 use crate::{
-    TopicPartition, limits,
+    Now, TopicPartition, limits,
     producers::holders::Identity,
     rules::{
         Context,
@@ -72,7 +72,7 @@ impl Liveness {
 impl Session {
     /// Lets the batch of a renewed producer decide which sequence number is 0 in its partition, unless that is known.
     /// Marks it as refused, and returns false, if its client has to resend it first.
-    pub(super) fn decide_base(&mut self, id: ExchangeId, number: usize, cx: &Context<'_>) -> bool {
+    pub(super) fn decide_base(&mut self, id: ExchangeId, number: usize, cx: &Context<'_>, now: Now) -> bool {
         let Some(exchange) = self.pipeline.get_mut(id) else { return true };
         let begins = transactions::begins(ApiKey::PRODUCE, exchange.version);
         let PartitionRef { topic, index, producer, transactional, .. } = exchange.scan.partitions[number];
@@ -81,7 +81,8 @@ impl Session {
             return true;
         };
         let (holders, term) = (&cx.chain.commits.holders, cx.active.producer_ids.term());
-        let (producer, place) = (Identity { id: batch.id, epoch: batch.epoch }, (Arc::clone(topic), index));
+        let (producer, topic) = (Identity { id: batch.id, epoch: batch.epoch }, Arc::clone(topic));
+        let place = (Arc::clone(&topic), index);
         let doubt = holders.may_predate(producer, batch.sequence, &place, term);
         // With KIP-890 each transaction has its own epoch. Clients can invent names, and no broker takes one that is too long.
         let is_exempt = begins || topic.len() > super::first::LONGEST_NAME;
@@ -91,15 +92,18 @@ impl Session {
         if is_current && doubt.is_none() && !assumes_base {
             return true;
         }
+        // A batch that was refused on another connection may still be resent.
+        let decides =
+            is_current && self.order_refusal(id, number, cx, now) != Some(error::NOT_LEADER_OR_FOLLOWER);
         // A streamed batch is translated later, and peers must have its first sequence number before.
-        let sent = is_current.then(|| holders.batch(producer, batch.sequence, begins, (topic, index), term));
+        let sent = decides.then(|| holders.batch(producer, batch.sequence, begins, (&topic, index), term));
         // Another batch can have decided since this one was translated.
         if sent.is_some_and(|sent| !assumes_base || sent.is_some_and(|(_, sequence)| sequence == 0)) {
             return true;
         }
-        let partition = &mut exchange.scan.partitions[number];
-        partition.refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
-        partition.transactional = Some(Transactional::MayBeAbandoned);
+        if let Some(exchange) = self.exchange(id) {
+            exchange.scan.partitions[number].refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
+        }
         false
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     },
     rules::{
         Context, Side,
-        request::{PartitionRef, Scan, TopicRef, Transactional},
+        request::{PartitionRef, Scan, TopicRef},
         response::Translated,
     },
     session::{
@@ -59,7 +59,13 @@ impl Session {
     }
 
     /// The error for a batch that must not go to its broker now.
-    fn order_refusal(&self, id: ExchangeId, number: usize, cx: &Context<'_>, now: Now) -> Option<i16> {
+    pub(super) fn order_refusal(
+        &self,
+        id: ExchangeId,
+        number: usize,
+        cx: &Context<'_>,
+        now: Now,
+    ) -> Option<i16> {
         let scan = &self.exchange_of(id)?.scan;
         let partition = scan.partitions.get(number).filter(|partition| partition.refused.is_none())?;
         let (producer, topic) = partition.producer.zip(scan.topics[partition.topic].name.as_ref())?;
@@ -103,9 +109,6 @@ impl Session {
     /// Reports the answer to a batch to the order guard. That of an unknown topic stays with the connection, because clients can invent any
     /// number of names. So does one in front of a mesh, where no chain has seen the batch.
     fn note_answer(&mut self, topic: &TopicRef, partition: &PartitionRef, code: i16, now: Now) {
-        if partition.transactional == Some(Transactional::MayBeAbandoned) {
-            return;
-        }
         let known = topic.name.as_ref().filter(|name| self.mesh.is_none() && self.chain_has(name));
         if let Some((producer, name)) = partition.producer.zip(known) {
             self.order_guard().answered(producer, name, partition.index, code, now);

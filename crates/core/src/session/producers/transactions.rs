@@ -179,7 +179,7 @@ impl Session {
         let foreign = cx.is_foreign(producer.id)
             && cx.renewed(producer.id).is_none_or(|renewed| renewed.epoch != producer.epoch);
         let holders = &cx.chain.commits.holders;
-        if !foreign && cx.is_foreign(producer.id) && !self.decide_base(id, number, &cx) {
+        if !foreign && cx.is_foreign(producer.id) && !self.decide_base(id, number, &cx, now) {
             return;
         }
         let refused = self.next(id, producer, foreign, (ApiKey::PRODUCE, version), now, out).err();
