@@ -110,6 +110,13 @@ pub(crate) fn command(
     Entry { resource, pattern, name, principal, host, permission, .. }: &Entry,
     operations: impl IntoIterator<Item = Operation>,
 ) -> Result<String, String> {
+    let is_trimmed = |text: &str| text.trim_matches(|letter| letter <= ' ') != text;
+    if is_trimmed(principal) || (is_trimmed(name) && *resource != Resource::TransactionalId) {
+        return Err(format!(
+            "the ACL of {principal:?} for {name:?}: kafka-acls.sh removes the space at the ends of a name, so it would add another ACL. \
+             Correct the name, or add this one with an admin client"
+        ));
+    }
     let target = match resource {
         Resource::Cluster => "--cluster".into(),
         Resource::User => format!("--user-principal={name}"),
@@ -147,4 +154,32 @@ fn check(file: &Path, entries: BTreeSet<Entry>, about: &About) -> (String, bool)
         written(reasons, "")
     };
     (format!("{word}: {principal} from {host}, {operation} on {resource} {name}\n{by}"), allowed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::access::acl::{Pattern, Permission};
+
+    #[test]
+    fn an_acl_that_kafkas_tool_would_give_to_another_name_is_refused() {
+        let export = |(principal, resource, name): (&str, _, &str)| {
+            let entry = Entry {
+                resource,
+                pattern: Pattern::Literal,
+                name: name.into(),
+                principal: principal.into(),
+                host: "*".into(),
+                operation: Operation::Describe,
+                permission: Permission::Allow,
+            };
+            command(&entry, [entry.operation])
+        };
+        for trimmed in [("User:app ", Resource::Topic, "a"), ("User:app", Resource::Group, "\tg")] {
+            assert!(export(trimmed).is_err_and(|why| why.contains("removes the space")), "{trimmed:?}");
+        }
+        for kept in [("User: a b", Resource::Group, "g h"), ("User:app", Resource::TransactionalId, "t ")] {
+            assert!(export(kept).is_ok(), "{kept:?}");
+        }
+    }
 }

@@ -151,6 +151,23 @@ fn a_cluster_that_the_file_does_not_have_is_an_error_with_its_cause() {
 }
 
 #[test]
+fn a_value_with_spaces_in_an_environment_file_hides_no_later_setting() {
+    let file =
+        |line| format!("KAFKA_BOOTSTRAP_SERVERS=wrong:1\n{line}\nKAFKA_BOOTSTRAP_SERVERS=right:9092\n");
+    let lines = [
+        "JAVA_TOOL_OPTIONS=-Xms1g -Xmx1g",
+        "JAVA_OPTS=-Da=1 -Db=/c\nexport ZONE=a",
+        "GATEWAY_CLUSTER_ID=our gateway",
+        "echo starting\nJAVA_OPTS=-Xms1g -Xmx1g",
+    ];
+    assert_right(ConvertFrom::Conduktor, &lines.map(file));
+    assert_right(
+        ConvertFrom::Conduktor,
+        &["KAFKA_BOOTSTRAP_SERVERS=right:9092 java -jar gateway.jar\n".into()],
+    );
+}
+
+#[test]
 fn gateways_that_differ_need_a_choice_and_replicas_do_not() {
     let two = |second| {
         compose("env_file: gateway.env") + &format!("  h: {{ extends: g, environment: [{second}] }}\n")

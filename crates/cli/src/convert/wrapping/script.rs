@@ -7,12 +7,18 @@ const SEPARATORS: [&str; 5] = ["&&", "||", ";", "|", "&"];
 /// Long options of `docker run` without a value.
 const SWITCHES: [&str; 8] =
     ["--detach", "--init", "--interactive", "--privileged", "--read-only", "--replace", "--rm", "--tty"];
+/// What starts a proxy, beside paths and shell scripts.
+const PROGRAMS: [&str; 7] = ["docker", "env", "exec", "java", "kafka-proxy", "podman", "sudo"];
 
 /// The commands of a text, each with the environment that it has there, and that environment at the end.
 pub(super) fn workloads(text: &str, directory: &Path) -> Vec<Workload> {
     let (mut shell, mut found) = (Workload::default(), Vec::new());
     let is_unit = text.lines().any(|line| ["[Service]", "[Container]"].contains(&line.trim()));
-    for (number, line) in lines(text) {
+    let lines = lines(text);
+    let is_environment = lines.iter().all(|(number, line)| {
+        line.is_empty() || line.starts_with("export ") || Setting::assigned(line, *number).is_some()
+    });
+    for (number, line) in lines {
         let (word, rest) = line.split_once([' ', '=']).unwrap_or((&line, ""));
         match word {
             "export" | "ENV" | "Environment"
@@ -29,7 +35,10 @@ pub(super) fn workloads(text: &str, directory: &Path) -> Vec<Workload> {
             }
             // Other keys of a unit are no commands.
             _ if is_unit => {}
-            _ => run(&mut shell, &line, number, directory, &mut found),
+            _ => match Setting::assigned(&line, number).filter(|_| is_one_value(&line, is_environment)) {
+                Some(variable) => shell.set(variable),
+                None => run(&mut shell, &line, number, directory, &mut found),
+            },
         }
     }
     let main = std::mem::take(&mut shell.words);
@@ -92,16 +101,24 @@ fn assign(shell: &mut Workload, keyword: &str, text: &str, line: usize) {
     }
 }
 
-fn run(shell: &mut Workload, line: &str, number: usize, directory: &Path, found: &mut Vec<Workload>) {
+/// In an environment file a value has spaces and no quotes. `is_environment`: each line of the file begins with an assignment.
+fn is_one_value(line: &str, is_environment: bool) -> bool {
     let all = words(line);
+    let Some(first) = all.first() else { return true };
     // `SELECTOR=file: { path: a }`, also with a space before the colon.
-    let is_mapping = all.len() > 1 && (all[1].starts_with(['{', ':']) || all[0].ends_with('{'));
-    // In an environment file a value has spaces and no quotes: `JAAS=a.LoginModule required …;`, `SERVERS=a:1, b:1`.
-    let is_one_value =
-        all.is_empty() || all.iter().any(|word| word == "required") || all[0].ends_with(',') || is_mapping;
-    if let Some(variable) = Setting::assigned(line, number).filter(|_| is_one_value) {
-        return shell.set(variable);
-    }
+    let is_mapping = all.get(1).is_some_and(|second| second.starts_with(['{', ':']) || first.ends_with('{'));
+    // `JAAS=a.LoginModule required …;`, `SERVERS=a:1, b:1`.
+    let is_list = all.iter().any(|word| word == "required") || first.ends_with(',');
+    let is_program = |word: &str| {
+        let is_known = PROGRAMS.contains(&word) || SEPARATORS.contains(&word);
+        !word.starts_with('-') && (!is_environment || is_known || word.contains('/') || word.ends_with("sh"))
+    };
+    is_mapping
+        || is_list
+        || all.iter().find(|word| Setting::assigned(word, 0).is_none()).is_some_and(|word| !is_program(word))
+}
+
+fn run(shell: &mut Workload, line: &str, number: usize, directory: &Path, found: &mut Vec<Workload>) {
     for words in commands(line) {
         if let [word, file, ..] = &words[..]
             && [".", "source"].contains(&&**word)
