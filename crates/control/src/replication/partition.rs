@@ -248,7 +248,7 @@ impl Partition {
                 (self.due, self.failures) = (Now::ZERO, 0);
             }
             SurveyEvent::Elected(epoch) => {
-                (self.tried_epoch, self.due, self.failures) = (epoch, Now::ZERO, 0)
+                (self.tried_epoch, self.due, self.failures) = (epoch, Now::ZERO, 0);
             }
             SurveyEvent::Began(epoch) => self.tried_epoch = epoch.max(self.seen_epoch.take().unwrap_or(-1)),
             SurveyEvent::Read(log) => self.follow(log, standby),
@@ -271,7 +271,7 @@ impl Partition {
                 self.cursor = None;
             }
             SurveyEvent::Delivers(order) => {
-                (self.owner, self.order, self.is_tried) = (Owner::Late, Some(order), true)
+                (self.owner, self.order, self.is_tried) = (Owner::Late, Some(order), true);
             }
             SurveyEvent::Audits => (self.owner, self.is_tried) = (Owner::Audit, true),
         }

@@ -70,6 +70,8 @@ struct Packer {
     jump: Option<i64>,
     /// The bytes of the fetch from the present batch on.
     bytes_left: usize,
+    /// The newest timestamp in the present gap. Retention counts that of a marker too, so the fillers keep it.
+    skipped_ms: Option<i64>,
 }
 
 impl Packing {
@@ -95,11 +97,13 @@ impl Packing {
             fillers_left: COPY_FILLERS,
             jump: None,
             bytes_left: fetched.records.len(),
+            skipped_ms: None,
         };
-        for batch in batches
-            .iter()
-            .filter(|batch| batch.is_committed || !(Rule::Committed.holds() || batch.header.is_control()))
-        {
+        for batch in &batches {
+            if !batch.is_committed && (Rule::Committed.holds() || batch.header.is_control()) {
+                packer.skip(batch.timestamp());
+                continue;
+            }
             packer.add(batch, batch.bytes.len() < merged_below)?;
             packer.bytes_left -= batch.bytes.len();
         }
@@ -146,7 +150,9 @@ impl Packer {
                 self.merger.open.reserve((expected + expected / 8).min(self.merger.limit));
             }
             return batch.each_of(&plain, |record| {
-                if !is_filler(record) && self.fill(record.offset, record.timestamp)? {
+                if is_filler(record) {
+                    self.skip(record.timestamp);
+                } else if self.fill(record.offset, record.timestamp)? {
                     self.merger.push(record.timestamp, record.content, Some(codec))?;
                 }
                 Ok(())
@@ -177,8 +183,13 @@ impl Packer {
         Ok(self.merger.open.size() + size <= self.merger.limit)
     }
 
-    /// Fills the gap before an offset. Returns whether the record with that offset comes next.
+    fn skip(&mut self, timestamp: i64) {
+        self.skipped_ms = self.skipped_ms.max(Some(timestamp));
+    }
+
+    /// Fills the gap before an offset, at `timestamp` if nothing was in it. Returns whether the record with that offset comes next.
     fn fill(&mut self, offset: i64, timestamp: i64) -> Result<bool, BadBatch> {
+        let timestamp = self.skipped_ms.take().unwrap_or(timestamp);
         let gap = offset.min(self.end).saturating_sub(self.merger.next);
         if self.jump.is_some() || self.fillers_left == 0 {
             return Ok(false);

@@ -64,9 +64,13 @@ impl Partition {
 
     /// `aborted`: the first offset of the transaction, unless it is committed.
     fn end_transaction(&mut self, producer: i64, aborted: Option<i64>) {
+        self.end_transaction_at(producer, aborted, 0);
+    }
+
+    fn end_transaction_at(&mut self, producer: i64, aborted: Option<i64>, timestamp: i64) {
         let (offset, mut builder) = (self.end, Builder::default());
         let content = [8, 0, 0, 0, u8::from(aborted.is_none()), 12, 0, 0, 0, 0, 0, 0, 0];
-        builder.push(&Record { offset, timestamp: 0, content: &content });
+        builder.push(&Record { offset, timestamp, content: &content });
         let mut marker = builder.finish(Codec::None).unwrap();
         restamp(&mut marker, offset, TRANSACTIONAL | CONTROL);
         assert!(patch_producer(&mut marker, producer, 0, -1));

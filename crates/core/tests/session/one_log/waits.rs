@@ -172,7 +172,7 @@ impl Request {
         rig.secondary.topology.set_coordinator(CoordinatorKind::Transaction, "tx", Some(2));
         rig.secondary.topology.set_coordinator(CoordinatorKind::Group, "g", Some(2));
         change(&mut rig, |one_log| {
-            (one_log.logs, one_log.synchronous) = (Default::default(), Some(view.into()))
+            (one_log.logs, one_log.synchronous) = (Default::default(), Some(view.into()));
         });
         let ids = rig.view.home().active.as_ref().expect("one is active").producer_ids;
         let (key, version, body) = self.body(ids.given(5).expect("it fits"));

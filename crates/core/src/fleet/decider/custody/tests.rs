@@ -79,7 +79,7 @@ impl World {
         instance.needs_operator = duty == Duty::Copy && self.cause == Cause::Refusal;
         match (duty, self.cause) {
             (Duty::Copy | Duty::Survey, Cause::Place | Cause::Link) if at == OWNER => {
-                instance.custody.note_stuck()
+                instance.custody.note_stuck();
             }
             (Duty::Copy, Cause::LeadersLink) if at == LEADER => instance.custody.note_stuck(),
             (Duty::Survey | Duty::Leave, _) => instance.custody.note_left(),

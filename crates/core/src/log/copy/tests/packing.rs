@@ -169,3 +169,19 @@ fn a_synchronous_copy_merges_batches_but_divides_none() {
     assert!((2..200).contains(&packed.batches.len()));
     assert!(packed.batches.iter().all(|batch| batch.count % 7 == 0));
 }
+
+#[test]
+fn the_filler_of_a_marker_has_its_time_so_that_old_records_live_as_long_as_on_the_source() {
+    const NOW_MS: i64 = 1_800_000_000_000;
+    let mut log = Partition::default();
+    for _ in 0..8 {
+        log.write(&[Some(b'a')], Codec::None, Some(7));
+        log.end_transaction_at(7, None, NOW_MS);
+    }
+    let copy = log.copy(0..OPEN, PACKING, usize::MAX);
+
+    for copy in [&copy, &copy.copy(1..OPEN, PACKING, usize::MAX)] {
+        let markers = seen(&copy.batches.concat()).into_iter().filter(|of| of.offset % 2 == 1);
+        assert_eq!(Vec::from_iter(markers.map(|of| of.timestamp)), [NOW_MS; 8]);
+    }
+}
