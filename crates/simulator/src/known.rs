@@ -37,7 +37,6 @@ pub(crate) const ALL: &[Known] = &[
     known("empty-partition-at-a-failover", 0..4, Kind::ShortOfEnd),
     known("end-goes-back-at-a-failover", 0..4, Kind::EndWentBack),
     known("small-steps-after-a-failover", 0..4, Kind::Unconsumed),
-    known("static-member-comes-back", 0..4, Kind::Dead),
     known("producer-clock-is-ahead", 0..4, Kind::WrongValue),
     known("stray-write-and-a-slow-clock", 0..4, Kind::Duplicate),
     known("static-member-after-a-restart", 0..4, Kind::Dead),

@@ -86,6 +86,11 @@ fn work_goes_to_the_instances_that_reach_the_clusters() {
 }
 
 #[test]
+fn a_static_member_returns_to_a_cluster_that_still_lists_it() {
+    simulate("--case static-member-comes-back --seeds 0..2");
+}
+
+#[test]
 fn a_crash_before_a_renewal_is_stored_kills_no_producer() {
     simulate("--case crash-right-after-a-switch --seed 5");
 }

@@ -57,7 +57,7 @@ impl Session {
                 self.call_response(peer, (id, number), api, &group, frame, now, out)
             }
             Purpose::Opening(question) => self.opening_response(question, &frame.freeze()),
-            Purpose::Expired => Ok(()),
+            Purpose::Unawaited => Ok(()),
             Purpose::Leave { member, version } => members::left(member, version, frame),
             Purpose::Describe(described) => self.description_response(peer, &described, frame, out),
             Purpose::Renew(renewal) => self.identity_response(peer, &renewal, frame),

@@ -70,7 +70,7 @@ impl Session {
                 | Purpose::Describe(_)
                 | Purpose::Renew(_)
                 | Purpose::Opening(_)
-                | Purpose::Expired => {}
+                | Purpose::Unawaited => {}
             }
         }
         // Pointsman's own requests are cancelled before anything is rerouted.

@@ -69,8 +69,8 @@ pub(crate) enum Purpose {
     Opening(Question),
     /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was, if any.
     Call { id: ExchangeId, number: usize, api: (ApiKey, i16), group: Box<str> },
-    /// A call whose deadline has passed.
-    Expired,
+    /// Nobody waits for the answer, as after the deadline of a call.
+    Unawaited,
     /// Pointsman's own question for a coordinator.
     ///
     /// `key`: what was asked for where answers do not repeat it.
@@ -201,7 +201,7 @@ impl Link {
                 && *id == of
             {
                 expired.push((*number, std::mem::take(group)));
-                pending.purpose = Purpose::Expired;
+                pending.purpose = Purpose::Unawaited;
             }
         }
         expired

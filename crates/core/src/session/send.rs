@@ -125,6 +125,9 @@ impl Session {
                 self.inherit_at_join(to, &frame, out);
                 self.remove_stale_members(id, to, out);
             }
+            Some(ApiKey::CONSUMER_GROUP_HEARTBEAT | ApiKey::STREAMS_GROUP_HEARTBEAT) => {
+                self.release_instance_id(id, to, &frame, out);
+            }
             Some(ApiKey::FETCH) => {
                 self.end_own_session(id, to, &mut frame);
                 self.without_session(id, &mut frame);

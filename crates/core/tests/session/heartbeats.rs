@@ -67,6 +67,24 @@ fn a_member_that_joined_before_a_switch_joins_again_on_every_cluster_it_comes_to
     }
 }
 
+#[test]
+fn a_static_member_releases_its_instance_id_before_it_joins() {
+    for (key, version) in [(68, 1), (88, 0)] {
+        let mut rig = rig();
+
+        rig.ask(key, version, &heartbeat("m", 0).with("InstanceId", "i"));
+
+        let sent = rig.sent();
+        let asked = sent
+            .iter()
+            .map(|of| (of.body.str("MemberId"), of.body.str("InstanceId"), of.body.i32("MemberEpoch")));
+        assert_eq!(Vec::from_iter(asked), [("m", "i", -2), ("m", "i", 0)]);
+        rig.answer(&sent[0], &Struct::new().with("ErrorCode", UNKNOWN_MEMBER_ID));
+        rig.answer(&sent[1], &Struct::new().with("MemberId", "m").with("MemberEpoch", 7));
+        assert_eq!(rig.reply().i32("MemberEpoch"), 7);
+    }
+}
+
 /// A process that was started again has not seen who joined: it learns it from the first heartbeat that a cluster accepts.
 #[test]
 fn a_member_is_known_by_any_heartbeat_that_its_cluster_accepted() {

@@ -147,10 +147,9 @@ impl Play {
         let restarts = |step: &Step| {
             matches!(step.fault, Some((_, Fault::Restart { .. } | Fault::Crash { .. } | Fault::Disk(_))))
         };
-        let is_avoided = match self.applications.has_consumer_protocol() {
-            true => known::avoids("static-member-comes-back"),
-            false => steps.iter().any(restarts) && known::avoids("static-member-after-a-restart"),
-        };
+        let is_avoided = !self.applications.has_consumer_protocol()
+            && steps.iter().any(restarts)
+            && known::avoids("static-member-after-a-restart");
         if may_return && is_avoided {
             self.applications.make_members_dynamic();
         }

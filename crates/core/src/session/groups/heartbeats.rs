@@ -17,13 +17,16 @@
 //!
 //! franz-go takes a new id after error 25. A cluster that lists its former id would keep the partitions for that one until it times out. So
 //! it gets 110 (FENCED_MEMBER_EPOCH) instead, after which it rejoins under the same id.
+//!
+//! A cluster that still lists a static member refuses its join with UNRELEASED_INSTANCE_ID, which ends the application. So each join of a
+//! static member follows a leave under its own member id. That releases only its former self: another holder of the instance id stays.
 
 use crate::{
     Now,
     groups::members::{Join, Place, Step},
     limits::REJOIN_DELAY,
     rules::{Side, request::Scan},
-    session::{ExchangeId, Session, pipeline::exchange::Exchange},
+    session::{ExchangeId, Output, Peer, Session, links::Purpose, pipeline::exchange::Exchange},
     support::error,
 };
 use pointsman_wire::{
@@ -34,6 +37,8 @@ use pointsman_wire::{
 
 /// The member epoch of who leaves.
 pub(crate) const LEAVES: i32 = -1;
+/// That of a static member, whose partitions wait for its return.
+const LEAVES_FOR_A_WHILE: i32 = -2;
 /// When a member that has to join again is to send its next heartbeat.
 pub(super) const SOON_MS: i32 = 500;
 /// Kafka's default interval. librdkafka gets it while it gives up its partitions, which it confirms at once anyway. With [`SOON_MS`] it
@@ -96,6 +101,24 @@ impl Session {
             Step::Revoke { is_repeated: true } | Step::Wait => known,
         };
         (epoch > 0).then_some(answer)
+    }
+
+    /// Takes a heartbeat that is about to be sent. If a static member joins with it, its former self leaves first.
+    pub(crate) fn release_instance_id(&mut self, id: ExchangeId, to: Peer, frame: &[u8], out: &mut Output) {
+        let Some(exchange) = self.exchange_of(id).filter(|of| of.scan.member_epoch == Some(0)) else {
+            return;
+        };
+        let Some(join) = exchange.decode(frame) else { return };
+        let mut leave = Struct::new().with("MemberEpoch", LEAVES_FOR_A_WHILE);
+        for field in ["GroupId", "MemberId", "InstanceId"] {
+            match join.str(field) {
+                "" => return,
+                text => leave.set(field, text),
+            }
+        }
+        let (key, version) = (exchange.rule.key.0, exchange.version);
+        let frame = |correlation| value::encode_request(key, version, correlation, Some("pointsman"), &leave);
+        self.ask(to, Purpose::Unawaited, frame, out);
     }
 
     /// For how many more milliseconds consumers may be validating their positions, after the last switch or one that has begun.
