@@ -85,6 +85,14 @@ fn work_goes_to_the_instances_that_reach_the_clusters() {
     }
 }
 
+/// The judge lets a late record have a second offset, so this looks at the effects that it has allowed.
+#[test]
+fn a_batch_that_is_resent_after_its_late_delivery_is_not_written_again() {
+    let text = simulate("--case write-is-resent-after-its-late-delivery --seed 0 --log info");
+
+    assert!(text.contains("late records were delivered") && !text.contains("records read again"), "{text}");
+}
+
 #[test]
 fn a_static_member_returns_to_a_cluster_that_still_lists_it() {
     simulate("--case static-member-comes-back --seeds 0..2");

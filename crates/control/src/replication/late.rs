@@ -1,6 +1,7 @@
 //! Delivers the records that only a standby has: they are produced again on the active cluster.
 //!
 //! For a compacted topic produces are held during the last comparison and the write. Otherwise a newer value could come between the two.
+//! So they are for a batch that its producer can still resend.
 
 use super::{
     cuts,
@@ -80,22 +81,21 @@ pub(super) async fn run(link: Arc<Link>) {
             all.push((log.clone(), **known.order.as_ref()?));
             Some(Event::DeliveryBegan)
         });
-        let mut tables = Vec::new();
+        let mut held = Vec::new();
         for (log, order) in all {
             match deliverer.prepare(&log, order).await {
-                Ok(delivery) if order.is_table && delivery.records.count() > 0 && Rule::Hold.holds() => {
-                    tables.push(delivery);
+                Ok(delivery) if deliverer.needs_hold(&delivery) => {
+                    held.push(delivery);
                 }
                 Ok(delivery) => link.give_back(&log, deliverer.write(delivery, None).await),
                 Err(fault) => link.give_back(&log, Err(fault)),
             }
-            if tables.len() >= HELD
-                || tables.iter().map(|of| of.records.size()).sum::<usize>() >= COPY_LATE_BYTES
+            if held.len() >= HELD || held.iter().map(|of| of.records.size()).sum::<usize>() >= COPY_LATE_BYTES
             {
-                deliverer.write_tables(std::mem::take(&mut tables)).await;
+                deliverer.write_under_hold(std::mem::take(&mut held)).await;
             }
         }
-        deliverer.write_tables(tables).await;
+        deliverer.write_under_hold(held).await;
         deliverer.active.close();
         deliverer.standby.close();
         deliverer.searches.retain(|log, search| *link.log(log).open() == search.premises.open);
@@ -164,6 +164,14 @@ impl Deliverer {
             self.drop_deleted(&mut delivery, history, end).await?;
         }
         Ok(delivery)
+    }
+
+    fn needs_hold(&self, Delivery { records, order, batches, .. }: &Delivery) -> bool {
+        let may_be_resent = batches.is_empty()
+            && self.late_term(&order.place).is_some()
+            && self.link.around.recent.expects_resends(self.link.now())
+            && records.may_be_resent();
+        (order.is_table || may_be_resent) && records.count() > 0 && Rule::Hold.holds()
     }
 
     /// What earlier passes have searched, if that still holds.
@@ -278,18 +286,18 @@ impl Deliverer {
         Ok(delivery.compared)
     }
 
-    async fn write_tables(&mut self, mut tables: Vec<Delivery>) {
-        if tables.is_empty() {
+    async fn write_under_hold(&mut self, mut held: Vec<Delivery>) {
+        if held.is_empty() {
             return;
         }
         // This keeps the hold short. A fault shows again below.
-        for delivery in &mut tables {
+        for delivery in &mut held {
             let _ = self.compare(delivery).await;
         }
-        let (reply, held) = oneshot::channel();
+        let (reply, granted) = oneshot::channel();
         (self.link.around.ask)(Request::Hold(reply));
-        let hold = timeout(COPY_REQUEST, held).await.ok().and_then(Result::ok);
-        for delivery in tables {
+        let hold = timeout(COPY_REQUEST, granted).await.ok().and_then(Result::ok);
+        for delivery in held {
             let log = delivery.log.clone();
             let outcome = match &hold {
                 Some(hold) => self.write_held(delivery, hold).await,
@@ -339,10 +347,11 @@ impl Deliverer {
             );
         }
         // Before the standby can be in sync, which producers wait for with `refuse`.
-        let resendable = self.late_term(&order.place).into_iter().flat_map(|term| {
-            let fact = move |(producer, batches)| Fact::Copied((term, producer, log.clone()), batches);
-            records.resendable(&delivered).into_iter().map(fact)
-        });
+        let resendable =
+            self.late_term(&order.place).filter(|_| batches.is_empty()).into_iter().flat_map(|term| {
+                let fact = move |(producer, batches)| Fact::Copied((term, producer, log.clone()), batches);
+                records.resendable(&delivered).into_iter().map(fact)
+            });
         for fact in batches.iter().chain(&Vec::from_iter(resendable)) {
             if let Fact::Copied(source, batches) = fact {
                 link.around.recent.learn(source, batches);

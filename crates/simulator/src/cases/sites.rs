@@ -38,6 +38,17 @@ const ACTIVE_IS_MUTE: Written = &[
     ),
     (Change::Heal, Duration::from_secs(10)),
 ];
+/// The active cluster takes writes that are neither answered nor copied. It is back before their producers are.
+const CLIENTS_RETURN_LAST: Written = &[
+    (
+        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
+        Duration::from_secs(1),
+    ),
+    cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 12),
+    (Change::Heal, Duration::ZERO),
+    cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 5),
+    HEAL,
+];
 
 pub(super) const ALL: &[Case] = &[
     case(
@@ -114,6 +125,11 @@ pub(super) const ALL: &[Case] = &[
             ..quiet(synchronous(usual), Sites::PLAIN)
         },
         &[scene(ACTIVE_IS_MUTE)],
+    ),
+    case(
+        "write-is-resent-after-its-late-delivery",
+        |usual| quiet(usual, Sites::PLAIN),
+        &[scene(CLIENTS_RETURN_LAST)],
     ),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
 ];

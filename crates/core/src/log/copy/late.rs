@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     fleet::facts::CopiedBatch,
-    limits::COPY_LATE_BYTES,
+    limits::{COPY_LATE_BYTES, SYNC_SHARED_PRODUCERS},
     log::{OPEN, Rule, Span},
 };
 use bytes::Bytes;
@@ -71,6 +71,11 @@ pub trait Owed: Send + Sync {
 
     /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
     fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch>;
+
+    /// Whether a producer can still resend a batch that is due. It must not come between the last comparison and the delivery.
+    fn may_be_resent(&self) -> bool {
+        false
+    }
 
     /// The batches that producers can still resend although these records stand for them, each with its producer id.
     /// `delivered`: the numbers that each of the [`batches`](Self::batches) has got in the log.
@@ -248,10 +253,24 @@ impl LateRecords {
 
     fn due(&self) -> Vec<&Late> {
         let last: Option<BTreeSet<i64>> = self.keys.as_ref().map(|keys| keys.values().copied().collect());
+        // A batch that can be resent comes whole, also with values that a later one replaces.
+        let pending =
+            BTreeMap::from_iter(self.pending().flatten().map(|(_, batch)| (batch.0, numbers(batch))));
+        let completes = |late: &Late| {
+            let record = Record { offset: late.number, timestamp: late.timestamp, content: &late.content };
+            pending.range(..=late.number).next_back().is_some_and(|(_, all)| all.contains(&late.number))
+                && record.key().is_some_and(|key| self.has_key(key))
+        };
         let is_due = |late: &&Late| {
-            self.is_lacking(late.number) && last.as_ref().is_none_or(|last| last.contains(&late.number))
+            self.is_lacking(late.number)
+                && last.as_ref().is_none_or(|last| last.contains(&late.number) || completes(late))
         };
         self.records.iter().filter(is_due).collect()
+    }
+
+    /// For each producer: its batches that the log lacks, and that it can still resend.
+    fn pending(&self) -> impl Iterator<Item = impl Iterator<Item = &(i64, CopiedBatch)>> {
+        self.resent.pending().map(|last| last.iter().filter(|(_, (first, _))| self.is_lacking(*first)))
     }
 }
 
@@ -377,6 +396,26 @@ impl Owed for LateRecords {
         batches(&self.due(), batch_bytes, run::late)
     }
 
+    fn may_be_resent(&self) -> bool {
+        self.pending().flatten().next().is_some()
+    }
+
+    /// One that is not delivered whole is written when it is resent. So are all behind it, or an older value of a key would be the last.
+    fn resendable(&self, delivered: &[Range<i64>]) -> Vec<(i64, Vec<CopiedBatch>)> {
+        let (due, given) = (self.due(), Vec::from_iter(delivered.iter().cloned().flatten()));
+        let place = |(producer, batch): &(i64, CopiedBatch)| {
+            let Range { start, end } = numbers(batch);
+            let [first, behind] = [start, end].map(|number| due.partition_point(|late| late.number < number));
+            let given = given.get(first..behind).filter(|all| i64::try_from(all.len()) == Ok(end - start))?;
+            Some((*producer, (*given.first()?, batch.1)))
+        };
+        let mut all = BTreeMap::<i64, Vec<CopiedBatch>>::new();
+        for (producer, batch) in self.pending().flat_map(|last| last.map_while(place)) {
+            all.entry(producer).or_default().push(batch);
+        }
+        all.into_iter().take(SYNC_SHARED_PRODUCERS).collect()
+    }
+
     fn drop_keys(&mut self, deleted: &DeletedKeys) {
         self.keys.iter_mut().for_each(|keys| keys.retain(|key, _| !deleted.0.contains(key)));
         self.has_deleted_keys |= !deleted.is_empty();
@@ -385,6 +424,10 @@ impl Owed for LateRecords {
     fn has_unmatched_keys(&self) -> bool {
         self.has_deleted_keys
     }
+}
+
+fn numbers((first, (.., count)): &CopiedBatch) -> Range<i64> {
+    *first..first + i64::from(*count)
 }
 
 /// `address` gets each batch with the number behind its last record.

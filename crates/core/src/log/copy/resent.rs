@@ -1,8 +1,12 @@
-//! Late batches whose acknowledgement was lost. Their idempotent producer has written them to the active cluster itself.
+//! Late batches whose acknowledgement may be lost. Their idempotent producer resends them, before or after their delivery.
 
 use super::fetched::FetchedBatch;
-use crate::log::Rule;
-use std::{collections::BTreeMap, fmt, ops::Range};
+use crate::{fleet::facts::CopiedBatch, limits::COPY_WINDOW, log::Rule, support::sequence::precedes};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    fmt,
+    ops::Range,
+};
 
 /// The first timestamp in a header. A broker leaves it as it is, and so does a producer that resends.
 const BASE_TIMESTAMP: Range<usize> = 27..35;
@@ -16,20 +20,38 @@ type Key = (i64, i16, i32, [u8; 8]);
 pub(super) struct ResentBatches {
     producers: Option<Producers>,
     late: BTreeMap<Key, i64>,
+    /// The last ones of each producer that the log does not show it to have left behind, each with the id that it has there.
+    pending: BTreeMap<i64, VecDeque<(i64, CopiedBatch)>>,
 }
 
 impl ResentBatches {
     pub(super) fn new(producers: Producers) -> Self {
-        Self { producers: Some(producers), late: BTreeMap::new() }
+        Self { producers: Some(producers), ..Self::default() }
     }
 
     pub(super) fn note(&mut self, late: &FetchedBatch<'_>, number: i64) {
-        self.late.extend(self.key(late).map(|key| (key, number)));
+        let Some(key) = self.key(late) else { return };
+        self.late.insert(key, number);
+        let last = self.pending.entry(key.0).or_default();
+        last.push_back((late.header.producer_id, (number, late.identity())));
+        last.drain(..last.len().saturating_sub(COPY_WINDOW));
     }
 
     /// The number of the late batch that a batch of the log repeats.
     pub(super) fn take(&mut self, batch: &FetchedBatch<'_>) -> Option<i64> {
-        self.late.remove(&self.key(batch)?)
+        let key @ (producer, epoch, sequence, _) = self.key(batch)?;
+        // A producer that the active cluster has given its id can have the same number, and is another one.
+        if let Some(last) = self.pending.get_mut(&producer).filter(|_| producer != batch.header.producer_id) {
+            last.retain(|(_, (_, (own, first, _)))| {
+                *own > epoch || (*own == epoch && precedes(sequence, *first))
+            });
+        }
+        self.late.remove(&key)
+    }
+
+    /// For each producer, in order: the batches that it can still resend, each with its producer id.
+    pub(super) fn pending(&self) -> impl Iterator<Item = &VecDeque<(i64, CopiedBatch)>> {
+        self.pending.values()
     }
 
     fn key(&self, batch @ FetchedBatch { header, bytes, .. }: &FetchedBatch<'_>) -> Option<Key> {

@@ -174,3 +174,44 @@ fn an_equal_new_record_does_not_stand_for_a_late_copy() {
 
     assert_eq!(keys(&active), b"aa");
 }
+
+/// The id that a later cluster knows a producer by.
+const RENAMED: i64 = 1 << 40;
+
+/// One batch for each key, of an idempotent producer from a sequence on.
+fn idempotent(keys: &[u8], producer: i64, sequence: i32) -> Partition {
+    let mut partition = Partition::of(keys);
+    for (sequence, batch) in (sequence..).zip(&mut partition.batches) {
+        assert!(patch_producer(batch, producer, 0, sequence));
+    }
+    partition
+}
+
+/// The sequence and the new number of each batch of producer 7 that is recognised after a delivery at number 500.
+fn recognised(keys: &[u8], is_table: bool, active: &Partition) -> Vec<(i32, i64)> {
+    let tail = idempotent(keys, 7, 0);
+    let mut late = LateRecords::new(Span { end: tail.end, ..Span::open(FIRST, ClusterId(0), 0) }, is_table)
+        .with_producers(|id| id & !RENAMED);
+    tail.all().batches().unwrap().iter().for_each(|batch| late.add(batch).unwrap());
+    let span = Span::open(2_000_000, ClusterId(1), 0);
+    active.all().batches().unwrap().iter().for_each(|batch| late.compare(batch, &span).unwrap());
+    let delivered = 500..500 + i64::try_from(late.count()).unwrap();
+    let batches = late.resendable(&[delivered]).into_iter().flat_map(|(_, batches)| batches);
+    let found = Vec::from_iter(batches.map(|(number, (_, sequence, _))| (sequence, number)));
+    assert!(late.may_be_resent() || found.is_empty());
+    found
+}
+
+#[test]
+fn the_last_batches_of_a_producer_are_recognised_after_their_delivery_unless_it_has_gone_on() {
+    let last_five = [(1, 501), (2, 502), (3, 503), (4, 504), (5, 505)];
+    assert_eq!(recognised(b"abcdef", false, &Partition::default()), last_five);
+    assert_eq!(recognised(b"abcdef", false, &idempotent(b"x", 7, 9)), last_five, "another producer");
+    assert_eq!(recognised(b"abcdef", false, &idempotent(b"x", 7 | RENAMED, 9)), []);
+}
+
+#[test]
+fn a_resent_batch_of_a_table_never_brings_back_an_older_value() {
+    assert_eq!(recognised(b"aa", true, &Partition::default()), [(0, 500), (1, 501)]);
+    assert_eq!(recognised(b"aba", true, &Partition::of(b"b")), [(0, 500)]);
+}
