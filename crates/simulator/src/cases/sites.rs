@@ -8,7 +8,7 @@ use crate::{
     variety::Variety,
 };
 use pointsman_testkit::sites::{
-    Change, Cut,
+    Change, Cut, Failure,
     Node::{self, Clients, Cluster, Instance},
     Nodes,
     Site::{A, B, C},
@@ -47,6 +47,16 @@ const CLIENTS_RETURN_LAST: Written = &[
     cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 12),
     (Change::Heal, Duration::ZERO),
     cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 5),
+    HEAL,
+];
+/// The active cluster takes writes without an answer. The standby is lost right after it was chosen, and the former cluster returns first.
+const BOTH_ARE_LOST: Written = &[
+    (
+        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
+        Duration::from_secs(1),
+    ),
+    (reset(Nodes::of(&[Cluster(A)])), Duration::ZERO),
+    (reset(Nodes::of(&[Cluster(B)])), Duration::from_secs(10)),
     HEAL,
 ];
 
@@ -131,8 +141,13 @@ pub(super) const ALL: &[Case] = &[
         |usual| quiet(usual, Sites::PLAIN),
         &[scene(CLIENTS_RETURN_LAST)],
     ),
+    case("standby-is-lost-amid-a-failover", |usual| quiet(usual, Sites::PLAIN), &[scene(BOTH_ARE_LOST)]),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
 ];
+
+const fn reset(cluster: Nodes) -> Change {
+    Change::Cut(Cut { failure: Failure::Reset, ..Cut::between(cluster, Nodes::INSTANCES) })
+}
 
 const fn cut(from: &[Node], to: &[Node], seconds: u64) -> (Change, Duration) {
     (Change::Cut(Cut::between(Nodes::of(from), Nodes::of(to))), Duration::from_secs(seconds))
