@@ -78,6 +78,8 @@ pub const SYNC_SHARED_PRODUCERS: usize = 2_000;
 pub const ORIGINS_RECORD: usize = 512 << 10;
 /// After a switch an instance reads about so many of their newest bytes from each broker: up to 40,000 batches.
 pub const ORIGINS_READ: usize = 1 << 20;
+/// After a failover that was never completed it reads up to so many of the last records of each log.
+pub const ORIGINS_RESUMED: i64 = 10_000;
 /// How long resent batches wait for that. Afterwards they can be written twice.
 pub const ORIGINS_WAIT: Duration = Duration::from_secs(2);
 /// How often they look whether it has ended. It takes a connection and a few requests.
@@ -114,3 +116,5 @@ pub const MANIFESTS_BYTES: usize = 8 << 20;
 pub const MANIFESTS_KEPT: Duration = Duration::from_secs(30);
 /// Bytes for the group members that commit in transactions: 20,000 with usual names. Beyond that all are forgotten until their next commit.
 pub const COMMITTERS_BYTES: usize = 4 << 20;
+/// Milliseconds that the clock of a broker may be ahead of an instance's.
+pub const CLOCKS_APART_MS: u64 = 1_800_000;

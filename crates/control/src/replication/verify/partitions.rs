@@ -8,6 +8,7 @@ use super::{
 use crate::{clock::Clock, kafka::Brokers};
 use pointsman_core::{
     TopicPartition,
+    limits::CLOCKS_APART_MS,
     log::{
         self, Places, Stage,
         standby::{Flaw, Policy, Retention},
@@ -106,8 +107,11 @@ impl<'a> Comparer<'a> {
         let rules = Rules {
             copied: places.end(target.end.max(*acknowledged).max(places.open().map_or(0, |open| open.real))),
             end: log.open().number(source.end),
-            expired: tombstones
-                .map(|time| now.saturating_sub(time.as_millis().try_into().unwrap_or(i64::MAX))),
+            // A broker decides that by its own clock.
+            expired: tombstones.map(|time| {
+                now.saturating_add_unsigned(CLOCKS_APART_MS)
+                    .saturating_sub(time.as_millis().try_into().unwrap_or(i64::MAX))
+            }),
             pending_keys: PENDING_KEYS,
         };
         let spans = Vec::from_iter(log.active_spans().copied());
