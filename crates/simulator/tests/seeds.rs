@@ -60,7 +60,7 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
 }
 
 /// The cases of cuts between sites, each with its seed.
-const CUTS: [(&str, u64); 14] = [
+const CUTS: [(&str, u64); 15] = [
     ("two-instances-lose-the-active-cluster", 0),
     ("refuse-waits-for-a-transaction", 0),
     ("refuse-without-a-journal", 0),
@@ -76,6 +76,7 @@ const CUTS: [(&str, u64); 14] = [
     ("client-write-arrives-after-a-switch", 1),
     ("client-write-arrives-after-a-switch", 6),
     ("unanswered-write-and-a-fast-clock", 0),
+    ("failover-is-never-completed", 0),
 ];
 
 #[test]

@@ -52,6 +52,7 @@ mod partition;
 mod refusals;
 mod replay;
 mod requests;
+pub(crate) mod resumed;
 mod share;
 pub(crate) mod standby;
 mod supervisor;

@@ -2,7 +2,10 @@
 //!
 //! No copy fails for it. Without it, only the instance that has copied a batch recognises it when it is resent.
 
-use super::link::{Link, RETRY};
+use super::{
+    link::{Link, RETRY},
+    resumed::Resumed,
+};
 use crate::{
     clock::Clock,
     kafka::{ACKS_MS, Brokers, CallError, Fault, Side, admin::topics::NewTopic},
@@ -165,6 +168,7 @@ pub(crate) struct Reader {
     pub(crate) topic: Arc<str>,
     pub(crate) term: u32,
     pub(crate) recent: Arc<RecentBatches>,
+    pub(crate) resumed: Option<Resumed>,
     pub(crate) clock: Clock,
 }
 
@@ -197,6 +201,11 @@ impl Reader {
     /// Returns whether all brokers have answered.
     async fn read_all(&self) -> bool {
         let (mut brokers, term) = (Brokers::new(&self.active), self.term);
+        let mut is_whole = true;
+        if let Some(resumed) = &self.resumed {
+            self.recent.expect_resends(self.clock.now());
+            is_whole = resumed.read(&self.active, &self.recent, term).await;
+        }
         if led(&self.active, &self.topic).is_empty() && self.look_up(&mut brokers).await.is_err() {
             return false;
         }
@@ -204,7 +213,6 @@ impl Reader {
             let origins = read_partitions(&mut broker, &logs, term).await;
             (broker, origins)
         });
-        let mut is_whole = true;
         while let Some(read) = reads.next().await {
             match read {
                 Ok(Ok(origins)) if origins.is_empty() => {}

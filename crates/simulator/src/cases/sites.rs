@@ -49,7 +49,7 @@ const CLIENTS_RETURN_LAST: Written = &[
     cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 5),
     HEAL,
 ];
-/// The active cluster takes writes without an answer. The standby is lost right after it was chosen, and the former cluster returns first.
+/// The active cluster takes writes without an answer. The standby is lost right after it has taken over, and the former cluster returns first.
 const BOTH_ARE_LOST: Written = &[
     (
         Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
@@ -57,6 +57,21 @@ const BOTH_ARE_LOST: Written = &[
     ),
     (reset(Nodes::of(&[Cluster(A)])), Duration::ZERO),
     (reset(Nodes::of(&[Cluster(B)])), Duration::from_secs(10)),
+    HEAL,
+];
+/// The active cluster takes writes without an answer. The standby is chosen, and given up before it has served.
+const STANDBY_IS_TOO_SLOW: Written = &[
+    (
+        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
+        Duration::from_secs(4),
+    ),
+    (
+        Change::Cut(Cut {
+            failure: Failure::Delay(Duration::from_secs(2)),
+            ..Cut::between(Nodes::INSTANCES, Nodes::of(&[Cluster(B)]))
+        }),
+        Duration::from_secs(15),
+    ),
     HEAL,
 ];
 
@@ -142,6 +157,7 @@ pub(super) const ALL: &[Case] = &[
         &[scene(CLIENTS_RETURN_LAST)],
     ),
     case("standby-is-lost-amid-a-failover", |usual| quiet(usual, Sites::PLAIN), &[scene(BOTH_ARE_LOST)]),
+    case("failover-is-never-completed", transacting, &[scene(STANDBY_IS_TOO_SLOW)]),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
 ];
 

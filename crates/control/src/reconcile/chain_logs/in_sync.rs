@@ -42,8 +42,8 @@ pub(crate) struct SyncSet {
     /// What the present failover leaves behind, for its entry in the history.
     pub(crate) loss: Option<String>,
     pub(crate) recent: Arc<RecentBatches>,
-    /// The term in which this instance has last begun to read origins.
-    pub(crate) origins_read_in: Option<u32>,
+    /// The term in which this instance has last begun to read origins, and the cluster that has served it.
+    pub(crate) origins_read_in: Option<(u32, ClusterId)>,
     pub(crate) waits: Arc<Waits>,
     pub(crate) transactional: Arc<TransactionalTopics>,
     marks: Mutex<TermMarks>,

@@ -157,7 +157,7 @@ impl FetchedBatch<'_> {
     }
 
     /// Its producer epoch, its first sequence and its count of records.
-    pub(super) fn identity(&self) -> (i16, i32, i32) {
+    pub fn identity(&self) -> (i16, i32, i32) {
         let header = &self.header;
         (header.producer_epoch, header.base_sequence, header.last_offset_delta.saturating_add(1))
     }

@@ -126,6 +126,20 @@ impl RecentBatches {
         origins
     }
 
+    /// For each partition: the lowest number among the batches of a term.
+    pub fn first_numbers(&self, term: u32) -> BTreeMap<TopicPartition, i64> {
+        let (table, mut found) = (lock(&self.table), BTreeMap::<TopicPartition, i64>::new());
+        for ((.., partition), entry) in table.new.iter().chain(&table.old).filter(|(of, _)| of.0 == term) {
+            for (number, _) in entry.batches.iter().take(1) {
+                found
+                    .entry(partition.clone())
+                    .and_modify(|low| *low = (*low).min(*number))
+                    .or_insert(*number);
+            }
+        }
+        found
+    }
+
     /// Whether the origins of a term are read, as far as that was possible.
     #[inline]
     pub fn has_read(&self, term: u32) -> bool {
