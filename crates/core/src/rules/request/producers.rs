@@ -87,6 +87,7 @@ pub(super) fn patch_batches(
 
 /// Puts the producer that the active cluster knows into a batch, of which at least the header is there.
 /// `version`: that of its Produce; `place`: its topic and partition. Returns whether it assumes a base.
+#[inline]
 pub(crate) fn patch_batch(
     bytes: &mut [u8],
     header: &BatchHeader,
@@ -96,17 +97,8 @@ pub(crate) fn patch_batch(
 ) -> bool {
     let client = Identity { id: header.producer_id, epoch: header.producer_epoch };
     let (ids, sequence) = (&cx.active.producer_ids, header.base_sequence);
-    let (holders, begins) = (&cx.chain.commits.holders, transactions::begins(ApiKey::PRODUCE, version));
-    let renewed = place
-        .and_then(|(topic, index)| Some((topic.name.as_ref()?, index)))
-        .filter(|_| header.is_transactional() && cx.is_foreign(client.id))
-        .and_then(|place| match begins {
-            true => {
-                holders.batch(client, sequence, begins, place, ids.term()).map(|sent| (sent.0, Some(sent.1)))
-            }
-            // Only its session knows whether it may decide the base.
-            false => holders.decided_batch(client, sequence, place, ids.term()),
-        });
+    let is_renewed = header.is_transactional() && cx.is_foreign(client.id);
+    let renewed = if is_renewed { renewed_batch(client, sequence, version, place, cx) } else { None };
     let assumes_base = matches!(renewed, Some((_, None)));
     let renewed = renewed.map(|(here, sequence)| (here, sequence.unwrap_or(0)));
     let migrated = cx.virtual_cluster.migrated().filter(|_| !header.is_transactional());
@@ -118,6 +110,24 @@ pub(crate) fn patch_batch(
         debug_assert!(patched, "the header is there");
     }
     assumes_base
+}
+
+/// How the active cluster knows the transactional producer of another term, and the sequence number there if that is decided.
+#[cold]
+fn renewed_batch(
+    client: Identity,
+    sequence: i32,
+    version: i16,
+    place: Option<(&TopicRef, i32)>,
+    cx: &Context<'_>,
+) -> Option<(Identity, Option<i32>)> {
+    let (holders, term) = (&cx.chain.commits.holders, cx.active.producer_ids.term());
+    let place = place.and_then(|(topic, index)| Some((topic.name.as_ref()?, index)))?;
+    if transactions::begins(ApiKey::PRODUCE, version) {
+        return holders.batch(client, sequence, true, place, term).map(|sent| (sent.0, Some(sent.1)));
+    }
+    // Only its session knows whether it may decide the base.
+    holders.decided_batch(client, sequence, place, term)
 }
 
 /// Notes the fingerprint of the batch that these records begin with.
