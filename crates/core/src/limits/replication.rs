@@ -116,5 +116,3 @@ pub const MANIFESTS_BYTES: usize = 8 << 20;
 pub const MANIFESTS_KEPT: Duration = Duration::from_secs(30);
 /// Bytes for the group members that commit in transactions: 20,000 with usual names. Beyond that all are forgotten until their next commit.
 pub const COMMITTERS_BYTES: usize = 4 << 20;
-/// Milliseconds that the clock of a broker may be ahead of an instance's.
-pub const CLOCKS_APART_MS: u64 = 1_800_000;

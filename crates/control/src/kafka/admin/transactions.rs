@@ -4,7 +4,6 @@ use super::{Admin, TOPICS, groups::Commits, numbers, strings};
 use crate::kafka::CallError;
 use pointsman_core::{
     TopicPartition,
-    limits::CLOCKS_APART_MS,
     observe::status::InterruptedTransaction,
     support::error::{
         CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
@@ -19,6 +18,8 @@ use std::{collections::BTreeMap, sync::Arc};
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
 const OFFSETS: &str = "__consumer_offsets";
+/// How far the clock of a broker may be ahead of an instance's.
+const CLOCKS_APART_MS: u64 = 1_800_000;
 
 /// The producers that have written to a partition in a transaction, as far as its leader remembers.
 pub(crate) struct Writers {

@@ -8,7 +8,6 @@ use super::{
 use crate::{clock::Clock, kafka::Brokers};
 use pointsman_core::{
     TopicPartition,
-    limits::CLOCKS_APART_MS,
     log::{
         self, Places, Stage,
         standby::{Flaw, Policy, Retention},
@@ -107,11 +106,8 @@ impl<'a> Comparer<'a> {
         let rules = Rules {
             copied: places.end(target.end.max(*acknowledged).max(places.open().map_or(0, |open| open.real))),
             end: log.open().number(source.end),
-            // A broker decides that by its own clock.
-            expired: tombstones.map(|time| {
-                now.saturating_add_unsigned(CLOCKS_APART_MS)
-                    .saturating_sub(time.as_millis().try_into().unwrap_or(i64::MAX))
-            }),
+            expired: tombstones
+                .map(|time| now.saturating_sub(time.as_millis().try_into().unwrap_or(i64::MAX))),
             pending_keys: PENDING_KEYS,
         };
         let spans = Vec::from_iter(log.active_spans().copied());
