@@ -95,13 +95,6 @@ fn a_batch_that_is_resent_after_its_late_delivery_is_not_written_again() {
 }
 
 #[test]
-fn an_instance_with_a_slow_clock_aborts_an_interrupted_transaction() {
-    let text = simulate("--case switch-amid-a-transaction-and-a-slow-clock --seed 0 --log info");
-
-    assert!(text.contains("an interrupted transaction is being aborted"), "{text}");
-}
-
-#[test]
 fn a_static_member_returns_to_a_cluster_that_still_lists_it() {
     simulate("--case static-member-comes-back --seeds 0..2");
 }

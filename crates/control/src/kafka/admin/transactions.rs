@@ -18,8 +18,6 @@ use std::{collections::BTreeMap, sync::Arc};
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
 const OFFSETS: &str = "__consumer_offsets";
-/// How far the clock of a broker may be ahead of an instance's.
-const CLOCKS_APART_MS: u64 = 1_800_000;
 
 /// The producers that have written to a partition in a transaction, as far as its leader remembers.
 pub(crate) struct Writers {
@@ -102,8 +100,7 @@ impl Admin<'_> {
         let found =
             self.describe_ongoing(&open.transactional_id, (open.producer_id, open.producer_epoch)).await?;
         // A cluster that has lost its data gives the same ids again, but later.
-        let before_ms = open.until_ms.saturating_add(CLOCKS_APART_MS).cast_signed();
-        let Some(same) = found.filter(|found| found.started_ms < before_ms) else {
+        let Some(same) = found.filter(|found| found.started_ms < open.until_ms.cast_signed()) else {
             return Ok(Abort::NotFound);
         };
         self.init_transactional(&open.transactional_id, same.timeout_ms).await.map(|_| Abort::Asked)
