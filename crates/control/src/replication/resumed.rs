@@ -73,7 +73,7 @@ async fn read_ends(
     let mut offsets = broker.offsets(&Vec::from_iter(ends.keys().cloned())).await;
     for (log, span) in ends {
         let stored = broker.side.part(offsets.remove(&log).map(Ok))?;
-        let span = starting_at(&span, stored.start.max(stored.end - ORIGINS_RESUMED));
+        let span = starting_at(&span, stored.start.max(stored.end.saturating_sub(ORIGINS_RESUMED)));
         let scan = broker.scan(&log, span.real..stored.end, false, |batch| {
             if batch.is_idempotent() && batch.header.base_offset >= span.real {
                 let producer = former.upstream(served.described(batch.header.producer_id));

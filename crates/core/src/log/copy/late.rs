@@ -427,7 +427,7 @@ impl Owed for LateRecords {
 }
 
 fn numbers((first, (.., count)): &CopiedBatch) -> Range<i64> {
-    *first..first + i64::from(*count)
+    *first..first.saturating_add(i64::from(*count))
 }
 
 /// `address` gets each batch with the number behind its last record.
