@@ -16,6 +16,9 @@ use pointsman_testkit::sites::{
 };
 use std::time::Duration;
 
+/// No packet of the cluster in A reaches an instance.
+const NO_ANSWERS: Change =
+    Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) });
 const HEAL: (Change, Duration) = (Change::Heal, Duration::from_secs(30));
 /// The instances in A and C lose the standby, and later the active cluster is destroyed.
 const LEADER_LOSES_STANDBY: Written =
@@ -31,19 +34,11 @@ const CLIENTS_LOSE_THEIR_INSTANCE: Written = &[
     (Change::Heal, Duration::from_millis(300)),
 ];
 /// The active cluster gets requests, and its answers are lost.
-const ACTIVE_IS_MUTE: Written = &[
-    (
-        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
-        Duration::from_secs(12),
-    ),
-    (Change::Heal, Duration::from_secs(10)),
-];
+const ACTIVE_IS_MUTE: Written =
+    &[(NO_ANSWERS, Duration::from_secs(12)), (Change::Heal, Duration::from_secs(10))];
 /// The active cluster takes writes that are neither answered nor copied. It is back before their producers are.
 const CLIENTS_RETURN_LAST: Written = &[
-    (
-        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
-        Duration::from_secs(1),
-    ),
+    (NO_ANSWERS, Duration::from_secs(1)),
     cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 12),
     (Change::Heal, Duration::ZERO),
     cut(&[Clients(A), Clients(B), Clients(C)], &[Instance(A), Instance(B), Instance(C)], 5),
@@ -51,20 +46,14 @@ const CLIENTS_RETURN_LAST: Written = &[
 ];
 /// The active cluster takes writes without an answer. The standby is lost right after it has taken over, and the former cluster returns first.
 const BOTH_ARE_LOST: Written = &[
-    (
-        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
-        Duration::from_secs(1),
-    ),
+    (NO_ANSWERS, Duration::from_secs(1)),
     (reset(Nodes::of(&[Cluster(A)])), Duration::ZERO),
     (reset(Nodes::of(&[Cluster(B)])), Duration::from_secs(10)),
     HEAL,
 ];
 /// The active cluster takes writes without an answer. The standby is chosen, and given up before it has served.
 const STANDBY_IS_TOO_SLOW: Written = &[
-    (
-        Change::Cut(Cut { is_one_way: true, ..Cut::between(Nodes::of(&[Cluster(A)]), Nodes::INSTANCES) }),
-        Duration::from_secs(4),
-    ),
+    (NO_ANSWERS, Duration::from_secs(4)),
     (
         Change::Cut(Cut {
             failure: Failure::Delay(Duration::from_secs(2)),

@@ -3,6 +3,10 @@
 use super::*;
 use crate::log::{ClusterId, Span};
 
+/// Clients have left its cluster at the time 100.
+const VOID: ForeignTail =
+    ForeignTail { tag: 1, first: 0, shared: 0, compared: 0, left_ms: 100, discards: Discards::Everything };
+
 #[test]
 fn a_write_behind_a_pass_shows_that_earlier_records_are_direct() {
     let mut partition = Partition::default();
@@ -14,15 +18,7 @@ fn a_write_behind_a_pass_shows_that_earlier_records_are_direct() {
     let fetched = Fetched { records: partition.batches.concat().into(), ..Fetched::default() };
     let batches = fetched.batches().unwrap();
     let place = Span { first: 0, cluster: ClusterId(0), real: 0, end: 2, since: 0, is_dropped: false };
-    let tail = ForeignTail {
-        tag: 1,
-        first: 0,
-        shared: 0,
-        compared: 0,
-        left_ms: 100,
-        discards: Discards::Everything,
-    };
-    let mut pass = ForeignRecords::new(place, tail, false);
+    let mut pass = ForeignRecords::new(place, VOID, false);
     pass.add(&batches[0]).unwrap();
     assert_eq!((pass.count(), pass.discarded(), pass.needs_look_ahead()), (0, vec![0], true));
 
@@ -41,15 +37,7 @@ fn an_unanswered_batch_that_counts_as_direct_is_known_by_the_number_of_its_deliv
     }
     let fetched = Fetched { records: partition.batches.concat().into(), ..Fetched::default() };
     let place = Span { first: 0, cluster: ClusterId(0), real: 0, end: 3, since: 0, is_dropped: false };
-    let tail = ForeignTail {
-        tag: 1,
-        first: 0,
-        shared: 0,
-        compared: 0,
-        left_ms: 100,
-        discards: Discards::Everything,
-    };
-    let mut pass = ForeignRecords::new(place, tail, false);
+    let mut pass = ForeignRecords::new(place, VOID, false);
     fetched.batches().unwrap().iter().for_each(|batch| pass.add(batch).unwrap());
 
     let resendable = pass.resendable(&[30..31, 44..45]);
