@@ -100,7 +100,7 @@ pub const SYNC_TOPIC_HASHES: u32 = 1_024;
 pub const INTERRUPTED_BYTES: usize = 64 << 10;
 /// Open transactions that an instance reports at a fence, or remembers beside its table: more than [`INTERRUPTED_BYTES`] can list.
 pub const INTERRUPTED_NOTES: usize = 550;
-/// Renewals that are still kept for commits when a fleet forgets its producers once more.
+/// Renewals that are still kept for commits when further ones end, or a fleet forgets its producers once more.
 pub const FORGOTTEN_RENEWALS: usize = 10_000;
 /// Bytes of a stored replay: about 5,000 pairs of a transaction and a partition. A switch with more is cancelled.
 pub const REPLAY_BYTES: usize = 256 << 10;

@@ -68,7 +68,7 @@ struct Table {
     bytes: usize,
     /// For the present term of each chain.
     aliases: BTreeMap<i64, resumed::Aliases>,
-    /// The renewals of forgotten producers, each with its term.
+    /// The renewals of producers that were forgotten or have other ids now, each with its term.
     forgotten_renewals: HashMap<i64, (i64, Renewed)>,
     /// How many renewals this instance has learnt of. The aliases of a term count as one.
     renewals: u64,
@@ -329,7 +329,9 @@ impl Table {
             (holder.timeout, holder.seen) = (timeout, now);
             return;
         }
-        let former = self.names.get(name).copied().and_then(|former| self.forget(former));
+        let former = self.names.get(name).copied();
+        former.inspect(|former| self.keep_renewal(*former));
+        let former = former.and_then(|former| self.forget(former));
         self.forget(producer.id);
         let (name, usage, succession) = former.map_or_else(
             || (name.into(), None, 0),

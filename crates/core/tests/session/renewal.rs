@@ -10,8 +10,10 @@ use crate::{
     },
 };
 use pointsman_core::{
+    Now,
     cluster::topology::CoordinatorKind,
     fleet::lockstep::{Replica, Scope},
+    log::{Alias, ReplayStage, ReplayedTransaction},
     producers::producer_ids::ProducerIds,
     session::Session,
 };
@@ -425,5 +427,48 @@ fn no_other_request_of_such_a_producer_reaches_the_cluster() {
     rig.ask(END_TXN, 3, &of(producer).with("Committed", false));
     assert_eq!(rig.reply().i16("ErrorCode"), 0);
     rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
+    assert_eq!(add_error(&rig.reply()), 59);
+}
+
+/// A KIP-890 producer whose first commit after its renewal has succeeded. That has given it another id, in an answer that it has not got.
+fn with_a_lost_answer(replayed: Vec<ReplayedTransaction>) -> (Rig, (i64, i16)) {
+    let mut rig = rig();
+    let producer = init(&mut rig, 5, 3);
+    rig.switch();
+    rig.commits.holders.resume(1, (ReplayStage::Accepted, replayed), Now::ZERO);
+    rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
+    rig.reply();
+    renew(&mut rig, 70, 4);
+    rig.ask(END_TXN, 5, &of(producer).with("Committed", true));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &given(70, 5));
+    rig.reply();
+    (rig, producer)
+}
+
+#[test]
+fn the_coordinator_answers_the_resent_commit_that_has_ended_a_renewal() {
+    let [source, target] = [(5, 2), (70, 2)].map(|producer| Alias { producer, begun: Vec::new() });
+    let former_commit =
+        ReplayedTransaction { name: "tx".into(), client: (5, 2), timeout_ms: 0, until_ms: 0, source, target };
+    for replayed in [Vec::new(), vec![former_commit]] {
+        let (mut rig, producer) = with_a_lost_answer(replayed);
+
+        rig.ask(END_TXN, 5, &of(producer).with("Committed", true));
+
+        let sent = rig.sent_one();
+        assert_eq!((sent.body.int("ProducerId"), sent.body.i16("ProducerEpoch")), (70, 4));
+        rig.answer(&sent, &given(70, 5));
+        let (reply, next) = (rig.reply(), ProducerIds::new("main", 1).given(70).expect("fits"));
+        assert_eq!((reply.i16("ErrorCode"), reply.int("ProducerId")), (0, next));
+    }
+}
+
+#[test]
+fn no_other_request_uses_a_renewal_that_has_ended() {
+    let (mut rig, producer) = with_a_lost_answer(Vec::new());
+
+    rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
+
     assert_eq!(add_error(&rig.reply()), 59);
 }

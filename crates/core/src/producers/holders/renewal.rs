@@ -1,6 +1,6 @@
 //! Renewed producers: the id, epoch and sequence numbers under which a cluster knows a producer of another term.
 
-use super::{Holders, Identity, PARTITION, Renewal, Table};
+use super::{Holder, Holders, Identity, PARTITION, Renewal, Table};
 use crate::{TopicPartition, limits::FORGOTTEN_RENEWALS, log::Alias, support::sequence::precedes};
 use std::sync::Arc;
 
@@ -49,12 +49,14 @@ impl Holders {
         self.table().here(producer, term)
     }
 
-    /// As [`Self::here`], or the renewal of a producer that was forgotten since. That one only serves to commit: another instance may lack
-    /// it, and answer an abort by itself. A coordinator fences it if it is outdated.
+    /// As [`Self::here`], or the renewal of a producer that was forgotten or has got another id since. That one only serves to commit:
+    /// another instance may lack it, and answer an abort by itself. A coordinator fences it if it is outdated.
     pub(crate) fn here_for_commit(&self, producer: i64, term: i64) -> Option<Renewed> {
         let table = self.table();
         let forgotten = table.forgotten_renewals.get(&producer).filter(|(known, _)| *known == term);
-        table.here(producer, term).or_else(|| forgotten.map(|(_, renewed)| *renewed))
+        // An alias outlasts its transaction, so it can be of an earlier epoch.
+        let all = forgotten.map(|(_, renewed)| *renewed).into_iter().chain(table.here(producer, term));
+        all.max_by_key(|renewed| renewed.epoch)
     }
 
     /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
@@ -139,16 +141,34 @@ impl Holders {
     }
 }
 
+impl Holder {
+    /// Its renewal with the term of that.
+    fn renewed(&self) -> Option<(i64, Renewed)> {
+        let Renewal::Done(term, here) = self.renewal else { return None };
+        Some((term, Renewed { epoch: self.epoch, here }))
+    }
+}
+
 impl Table {
     /// Before producers are forgotten.
     pub(super) fn keep_renewals(&mut self) {
+        self.limit_forgotten_renewals();
+        let all = self.producers.iter().filter_map(|(id, holder)| Some((*id, holder.renewed()?)));
+        self.forgotten_renewals.extend(all);
+    }
+
+    /// Before a producer gets another id. With KIP-890 the answer to its commit does that, and it resends the commit if that answer is lost.
+    pub(super) fn keep_renewal(&mut self, producer: i64) {
+        if let Some(renewed) = self.producers.get(&producer).and_then(Holder::renewed) {
+            self.limit_forgotten_renewals();
+            self.forgotten_renewals.insert(producer, renewed);
+        }
+    }
+
+    fn limit_forgotten_renewals(&mut self) {
         if self.forgotten_renewals.len() > FORGOTTEN_RENEWALS {
             self.forgotten_renewals.clear();
         }
-        self.forgotten_renewals.extend(self.producers.iter().filter_map(|(id, holder)| {
-            let Renewal::Done(term, here) = holder.renewal else { return None };
-            Some((*id, (term, Renewed { epoch: holder.epoch, here })))
-        }));
     }
 
     fn renewal_number(&mut self, producer: Identity) -> u64 {

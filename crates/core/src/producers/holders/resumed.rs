@@ -89,7 +89,7 @@ impl Holders {
     }
 
     /// A term begins, in which the transactions of a replay of this stage go on.
-    pub(crate) fn resume(&self, term: i64, (stage, all): (ReplayStage, Vec<ReplayedTransaction>), now: Now) {
+    pub fn resume(&self, term: i64, (stage, all): (ReplayStage, Vec<ReplayedTransaction>), now: Now) {
         let (mut table, mut aliases) = (self.table(), Aliases::new());
         for ReplayedTransaction { client, source, target, .. } in all {
             // A renewal counts from 0 in each further partition. The source would take that for a resent batch.

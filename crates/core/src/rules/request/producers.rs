@@ -63,8 +63,10 @@ impl Scanner<'_> {
 
     /// The outcome stands behind the producer, which was translated as for a commit.
     pub(super) fn outcome(&mut self, commits: bool) {
-        let is_unknown = |id| self.cx.is_foreign(id) && self.cx.renewed(id).is_none();
-        self.scan.stale_producer |= !commits && self.scan.ends_for.is_some_and(is_unknown);
+        let is_unknown = |Identity { id, epoch }| {
+            self.cx.is_foreign(id) && self.cx.renewed(id).is_none_or(|renewed| renewed.epoch != epoch)
+        };
+        self.scan.stale_producer |= !commits && self.scan.producer.is_some_and(is_unknown);
         self.scan.commits_transaction = commits;
     }
 
