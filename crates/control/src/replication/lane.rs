@@ -292,8 +292,8 @@ impl Lane {
                     self.send(&log, LaneEvent::MetEpoch(epoch));
                     self.remove(&log, Ok(()));
                 }
-                Ok(fetched) if self.partitions[&log].is_overtaken(&fetched) => {
-                    self.send(&log, LaneEvent::Overtaken);
+                Ok(fetched) if self.partitions[&log].has_suspect_hole(&fetched) => {
+                    self.send(&log, LaneEvent::MetHole);
                     self.remove(&log, Ok(()));
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),

@@ -7,7 +7,7 @@ use pointsman_core::{
     log::{
         ClusterId, Log, Span,
         copy::{Cursor, ForeignTail, Writer},
-        standby::{Delivered, Memory},
+        standby::{Delivered, Finding, Memory},
     },
 };
 use std::{fmt::Display, sync::Arc, time::Duration};
@@ -185,8 +185,8 @@ pub(super) enum LaneEvent {
     Reached(Option<[i64; 2]>),
     /// It has fetched records of a leader epoch that was not checked.
     MetEpoch(i32),
-    /// See [`Memory::is_overtaken`].
-    Overtaken,
+    /// See [`Finding::Hole`].
+    MetHole,
 }
 
 #[derive(Debug)]
@@ -284,7 +284,7 @@ impl Partition {
             LaneEvent::Continues(cursor) => self.cursor = cursor,
             LaneEvent::Reached(gap) => self.memory.gap = gap,
             LaneEvent::MetEpoch(epoch) => self.seen_epoch = Some(epoch),
-            LaneEvent::Overtaken => self.memory.is_overtaken = true,
+            LaneEvent::MetHole => self.memory.finding = Finding::Hole,
         }
     }
 

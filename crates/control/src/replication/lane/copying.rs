@@ -23,7 +23,7 @@ pub(in crate::replication) struct Copying {
     /// Of its topic on both clusters. Requests name it by name.
     pub(in crate::replication) ids: [Uuid; 2],
     pub(in crate::replication) checked: Checked,
-    /// The source offset at which its first copy may have ended.
+    /// The source offset at which its first copy may have ended, or an audit is due.
     pub(in crate::replication) history_end: i64,
     /// The lag at which its copy has to begin anew.
     pub(in crate::replication) longest_lag: Option<Duration>,
@@ -72,7 +72,7 @@ impl Copying {
         Kind { is_synchronous: self.is_synchronous, is_transactional: link.is_transactional(topic) }
     }
 
-    pub(super) fn is_overtaken(&self, fetched: &Fetched) -> bool {
+    pub(super) fn has_suspect_hole(&self, fetched: &Fetched) -> bool {
         self.rest.real < self.old_end && fetched.has_hole(&(self.rest.real..self.old_end))
     }
 }

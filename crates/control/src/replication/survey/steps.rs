@@ -17,7 +17,7 @@ use pointsman_core::{
     log::{
         OPEN, Places, Span,
         copy::{Cursor, Packing},
-        standby::{Cause, Facts, Halt, Step},
+        standby::{Cause, Facts, Halt, Holes, Step},
     },
 };
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl Survey {
         check_mark(&link, subject, &step);
         match step {
             Step::Halt(halt) => return Err(fault(&link, subject, halt)),
-            Step::Copy { cursor, rest, is_old, .. } => self.copy(subject, (cursor, rest), is_old).await?,
+            Step::Copy { cursor, rest, holes, .. } => self.copy(subject, (cursor, rest), holes).await?,
             _ if !link.view().share.leads => {
                 link.note_stuck(key);
                 return Err(Fault::transient("the leader has to store a new place"));
@@ -89,7 +89,7 @@ impl Survey {
         &mut self,
         subject: &Subject,
         (cursor, rest): (Cursor, Span),
-        is_old: bool,
+        holes: Holes,
     ) -> Result<(), Fault> {
         let (link, Subject { key, facts, ids, before }) = (self.link.clone(), subject);
         if cursor.offset == 0 && link.end_of_copy(key, link.partitions().get(key)) > Some(0) {
@@ -110,6 +110,7 @@ impl Survey {
         }
         let settings = self.configure(&key.0, Now::ZERO).await?;
         let (policy, is_whole) = (settings.policy(), facts.places().is_some_and(|places| places.is_whole));
+        let stops_at_end = (!is_whole || holes == Holes::Audited) && rest.cluster == facts.active;
         let copying = Copying {
             rest,
             cursor,
@@ -119,9 +120,9 @@ impl Survey {
             },
             ids: *ids,
             checked: Checked { epoch: before.epoch, start: facts.target.start, policy, at: link.now() },
-            history_end: if is_whole || rest.cluster != facts.active { OPEN } else { facts.source.end },
+            history_end: if stops_at_end { facts.source.end } else { OPEN },
             longest_lag: policy.longest_lag().filter(|_| is_whole),
-            old_end: if is_old { facts.source.end } else { 0 },
+            old_end: if holes == Holes::Suspect { facts.source.end } else { 0 },
             active_at: link.now(),
             idle_after: FIRST_IDLE_AFTER,
             is_synchronous: is_whole && facts.is_synchronous,

@@ -14,8 +14,8 @@ pub struct Memory {
     pub gap: Option<[i64; 2]>,
     /// For how long the copy has lacked a record.
     pub lag: Duration,
-    /// The source has compacted old records that the copy lacks.
-    pub is_overtaken: bool,
+    /// What a lane or an audit has found in a table.
+    pub finding: Finding,
     /// The standby may have compacted what the active cluster keeps.
     pub needs_audit: bool,
     /// The standby's first offset when the copy last went on.
@@ -31,6 +31,22 @@ pub struct Memory {
     pub(super) passed_at: Now,
     /// The tails that have followed each other closely.
     pub(super) tails: u32,
+}
+
+/// Whether compaction has removed tombstones before they were copied. A timestamp and a hole only raise that question, and an audit answers it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Finding {
+    /// Nothing since the last step.
+    #[default]
+    None,
+    /// The source has compacted records that the copy lacks and that seem old. Nothing behind them was copied.
+    Hole,
+    /// The last step was decided for that hole.
+    HoleInAudit,
+    /// The audit has found that no deleted key stays for it.
+    HarmlessHole,
+    /// An audit has found a difference.
+    Difference,
 }
 
 /// The outcome of a [delivery](super::Step::Deliver).
@@ -50,12 +66,14 @@ impl Memory {
     /// Whether a table's copy may have missed tombstones.
     pub fn has_lagged(&self, longest: Option<Duration>, now: Now) -> bool {
         let lag = self.lag.min(now.saturating_sub(self.rebuilt_at.unwrap_or_default()));
-        longest.is_some_and(|longest| self.is_overtaken || lag >= longest)
+        longest.is_some_and(|longest| self.finding == Finding::Difference || lag >= longest)
     }
 
     /// A step was decided for such a copy.
     pub fn note_step(&mut self, is_whole: bool, is_empty: bool, now: Now) {
-        (self.is_overtaken, self.needs_audit) = (false, self.needs_audit && !is_empty);
+        // A further tombstone can expire between the audit and the copy.
+        self.needs_audit = (self.needs_audit || self.finding == Finding::HarmlessHole) && !is_empty;
+        self.finding = if self.finding == Finding::Hole { Finding::HoleInAudit } else { Finding::None };
         self.rebuilt_at = if is_whole { self.rebuilt_at } else { Some(now) };
         self.sound_at = if is_empty { Some(now) } else { self.sound_at };
     }
@@ -67,7 +85,12 @@ impl Memory {
 
     /// An [audit](super::Step::Audit) has ended.
     pub fn note_audit(&mut self, is_equal: bool, now: Now) {
-        (self.sound_at, self.is_overtaken) = (is_equal.then_some(now), !is_equal);
+        self.sound_at = is_equal.then_some(now);
+        self.finding = match self.finding {
+            _ if !is_equal => Finding::Difference,
+            Finding::HoleInAudit => Finding::HarmlessHole,
+            _ => Finding::None,
+        };
         self.needs_audit &= !is_equal;
     }
 

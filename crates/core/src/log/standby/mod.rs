@@ -27,9 +27,9 @@ mod tests;
 mod verdict;
 
 pub use facts::{Answers, Condition, Facts, Policy, Question, Retention, Role};
-pub use memory::{Delivered, Memory};
+pub use memory::{Delivered, Finding, Memory};
 pub use probe::Probe;
-pub use step::{Cause, Halt, Step};
+pub use step::{Cause, Halt, Holes, Step};
 pub use verdict::{Evidence, Flaw};
 
 use super::Stage;

@@ -3,8 +3,9 @@
 use super::{
     facts::{Asked, Condition, Facts, Role},
     history::History,
+    memory::Finding,
     probe::Origin,
-    step::{Cause, Halt, Step},
+    step::{Cause, Halt, Holes, Step},
 };
 use crate::log::{Places, copy::Cursor};
 use std::time::Duration;
@@ -21,11 +22,9 @@ impl Facts {
             return self.confirm(Condition::SameTopic).map(|()| self.give_up(Halt::Unrelated));
         } else if let Some(step) = self.repair(places, end)? {
             return Ok(step);
-        } else if self.memory.is_overtaken
-            || (places.is_whole && self.memory.has_lagged(longest_lag, self.now))
-        {
+        } else if self.is_overtaken(places, longest_lag) {
             return Ok(self.anew(Some(Cause::Compaction)));
-        } else if self.memory.needs_audit {
+        } else if self.memory.needs_audit || self.memory.finding == Finding::Hole {
             return Ok(Step::Audit);
         }
         let lacks = match self.history(places, end)? {
@@ -47,8 +46,21 @@ impl Facts {
             // The history in a first copy is old too.
             let may_be_old =
                 places.is_whole && self.memory.rebuilt_at.is_none() && rest.real < self.source.end;
-            let is_old = may_be_old && self.is_older(longest_lag)?;
-            Ok(Step::Copy { cursor: self.cursor(places)?, rest, is_old, lacks })
+            let holes = match self.memory.finding {
+                Finding::HarmlessHole if rest.real < self.source.end => Holes::Audited,
+                _ if may_be_old && self.is_older(longest_lag)? => Holes::Suspect,
+                _ => Holes::Harmless,
+            };
+            Ok(Step::Copy { cursor: self.cursor(places)?, rest, holes, lacks })
+        }
+    }
+
+    /// Whether a table's copy lacks tombstones that are gone, or is so far behind that further ones can expire before it has caught up.
+    fn is_overtaken(&self, places: &Places, longest_lag: Option<Duration>) -> bool {
+        match self.memory.finding {
+            Finding::Difference => true,
+            Finding::Hole if !self.is_near_end(&self.rest(places.end(self.target.end))) => true,
+            _ => places.is_whole && self.memory.has_lagged(longest_lag, self.now),
         }
     }
 

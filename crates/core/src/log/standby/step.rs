@@ -35,13 +35,24 @@ pub enum Step {
         cursor: Cursor,
         /// What it lacks of the next span.
         rest: Span,
-        /// Whether its last record is older than the source keeps tombstones.
-        is_old: bool,
+        /// What compaction among the records that it lacks now would mean.
+        holes: Holes,
         /// The numbers that it should have at its start and has not. They are too few to be worth a new first copy.
         lacks: Option<Range<i64>>,
     },
     /// Nothing can be done now.
     Halt(Halt),
+}
+
+/// Offsets whose records the source has compacted away.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Holes {
+    /// Newer records have replaced them.
+    Harmless,
+    /// They may have been tombstones, because the last record of the copy seems older than the source keeps those. The copy stops before them.
+    Suspect,
+    /// An audit has found them harmless. The copy passes them, and then stops for another one.
+    Audited,
 }
 
 /// Why a copy gets other places.

@@ -2,6 +2,7 @@
 
 use crate::{
     Now,
+    limits::COPY_SHORT_HISTORY,
     log::{
         ClusterId, Log, OPEN, Span, Stage,
         copy::{Cursor, Fetched, ForeignRecords, LateRecords, Owed, Packing, is_filler},
@@ -382,6 +383,46 @@ fn a_table_is_copied_anew_unless_the_tombstones_since_the_match_are_still_kept()
     });
 
     assert_eq!(keeps_history, [true, false, false]);
+}
+
+/// A table that lacks so many records, and whose lane has met a hole behind a record that seems old.
+fn with_a_hole(lacking: i64) -> (World, Policy) {
+    let mut world = World { clock: 3_600_000, ..World::all()[0].clone() };
+    (0..lacking).for_each(|id| world.active.write(id, 0));
+    let policy = Policy { tombstones: Some(Duration::from_secs(1)), ..Policy::default() };
+    assert!(matches!(world.decide(policy, None), Step::Copy { holes: Holes::Suspect, .. }));
+    world.memory.finding = Finding::Hole;
+    (world, policy)
+}
+
+#[test]
+fn a_table_that_only_seems_old_keeps_its_copy_between_two_audits() {
+    let (mut world, policy) = with_a_hole(2);
+
+    let steps = [(); 4].map(|()| {
+        let (step, now) = (world.decide(policy, None), world.now());
+        world.memory.note_step(true, false, now);
+        if let Step::Copy { holes, .. } = step {
+            return Some(holes);
+        }
+        assert_eq!(step, Step::Audit);
+        world.memory.note_audit(true, now);
+        None
+    });
+
+    assert_eq!(steps, [None, Some(Holes::Audited), None, Some(Holes::Suspect)]);
+}
+
+#[test]
+fn a_table_begins_anew_after_a_hole_if_its_audit_fails_or_it_is_far_behind() {
+    let ((mut near, policy), (far, _)) = (with_a_hole(2), with_a_hole(COPY_SHORT_HISTORY + 1));
+    near.memory.note_step(true, false, near.now());
+    near.memory.note_audit(false, near.now());
+
+    let steps = [near, far].map(|world| world.decide(policy, None));
+
+    let is_anew = |step: &Step| matches!(step, Step::Store { cause: Some(Cause::Compaction), .. });
+    assert!(steps.iter().all(is_anew), "{steps:?}");
 }
 
 #[test]
