@@ -9,6 +9,7 @@ use pointsman_sandbox::{
 
 const AGE_LIMIT: &str = "message.timestamp.before.max.ms";
 const HOUR: &str = "3600000";
+const DAY: &str = "86400000";
 
 fn write_old(client: &Client) {
     let mut record = Record::now(None, Some(Bytes::from_static(b"old")));
@@ -16,15 +17,24 @@ fn write_old(client: &Client) {
     client.produce(ORDERS, encode(&[record], Stamp::NONE), None);
 }
 
-/// The primary refuses old records, and the secondary is active.
+/// The secondary is active, and has taken the primary's limit on the age of records.
 fn with_age_limit() -> World {
     let world = World::with(2, |spec| ClusterSpec { validates_records: true, ..spec });
     world.direct[PRIMARY].set(ORDERS.0, AGE_LIMIT, HOUR);
     let world = world.start();
     world.write_copied(ORDERS, "a");
+    assert_eq!(world.direct[SECONDARY].overrides(ORDERS.0), "");
     world.switch(SECONDARY);
+    until_eq(|| world.direct[SECONDARY].setting(ORDERS.0, AGE_LIMIT), &HOUR);
     world.client.write(ORDERS, "b");
     world.direct[PRIMARY].until_read(ORDERS, "a b");
+    world
+}
+
+/// The same after a user has raised that limit. The primary keeps its own until it is active.
+fn with_raised_age_limit() -> World {
+    let world = with_age_limit();
+    world.client.set(ORDERS.0, AGE_LIMIT, DAY);
     world
 }
 
@@ -40,22 +50,23 @@ fn a_standby_with_a_copy_never_gets_log_append_time() {
 }
 
 #[test]
-fn a_limit_on_the_age_of_records_is_lifted_for_a_copy_and_returns_after_a_restart() {
-    let mut world = with_age_limit();
+fn a_limit_on_the_age_of_records_is_lifted_for_a_copy_and_returns_with_the_clients() {
+    let mut world = with_raised_age_limit();
 
     write_old(&world.client);
 
     world.direct[PRIMARY].until_read(ORDERS, "a b old");
     world.restart(|_| {});
-    until_eq(|| world.direct[PRIMARY].setting(ORDERS.0, AGE_LIMIT), &HOUR);
-    assert_eq!(world.direct[SECONDARY].overrides(ORDERS.0), "");
+    world.switch(PRIMARY);
+    until_eq(|| world.direct[PRIMARY].setting(ORDERS.0, AGE_LIMIT), &DAY);
 }
 
 #[test]
 fn a_limit_on_the_age_of_records_is_lifted_for_late_records() {
-    let world = with_age_limit();
+    let world = with_raised_age_limit();
     world.stall(PRIMARY, ORDERS);
     write_old(&world.client);
+    world.client.set(ORDERS.0, AGE_LIMIT, HOUR);
     world.kill(SECONDARY);
     world.until_active(PRIMARY);
     world.clusters[PRIMARY].refuse_produces(None);

@@ -17,9 +17,11 @@ pub(super) const COMPACTION_LAGS: [&str; 2] = [TOMBSTONES_MS, "min.compaction.la
 pub const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 /// Its value if brokers do.
 pub const APPEND_TIME: &str = "LogAppendTime";
-/// The settings that refuse old records.
+/// The settings that refuse old records. Only the active cluster needs them, and they would refuse a standby's copies.
 pub(super) const AGE_LIMITS: [&str; 2] =
     ["message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"];
+/// A limit on timestamps that refuses nothing.
+pub(super) const ANY_TIME: &str = "9223372036854775807";
 pub(super) const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub(super) const SIZE_LIMITS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
 pub(super) const AHEAD_MS: &str = "message.timestamp.after.max.ms";
@@ -36,16 +38,9 @@ pub(super) const ESSENTIAL: [&str; 8] = [
     RETENTION_MS,
 ];
 
-/// Parts of the names of settings that belong to one cluster. A limit on the age of records would refuse late records after a failover.
-const LOCAL: [&str; 7] = [
-    "throttled.replicas",
-    "remote.",
-    "local.retention.",
-    "message.format.",
-    "confluent.",
-    "timestamp.before.",
-    "timestamp.difference.",
-];
+/// Parts of the names of settings that belong to one cluster.
+const LOCAL: [&str; 5] =
+    ["throttled.replicas", "remote.", "local.retention.", "message.format.", "confluent."];
 
 /// Whether a copy is wrong or loses records without this setting. Such settings depend on each other, so they are changed together.
 pub fn is_vital(name: &str) -> bool {
@@ -68,6 +63,7 @@ pub(super) fn stock(name: &str) -> Option<&'static str> {
         "min.compaction.lag.ms" => "0",
         RETENTION_BYTES => "-1",
         RETENTION_MS => "604800000",
+        _ if AGE_LIMITS.contains(&name) => ANY_TIME,
         _ => return None,
     })
 }

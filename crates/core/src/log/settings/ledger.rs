@@ -3,7 +3,9 @@
 //! Only a change on the active cluster that Pointsman has not made is intent. A mere difference between two clusters never is.
 
 use super::{
-    catalog::{self, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC, OUTAGE_TOMBSTONES, TOMBSTONES_MS},
+    catalog::{
+        self, AGE_LIMITS, ANY_TIME, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC, OUTAGE_TOMBSTONES, TOMBSTONES_MS,
+    },
     observed::{Observed, Value},
 };
 use crate::log::ClusterId;
@@ -20,13 +22,10 @@ pub struct Ledger {
     /// Without the entries that equal [`Entry::new`].
     #[serde(default, skip_serializing_if = "is_default")]
     settings: BTreeMap<String, Entry>,
+    /// Only older releases write this: the age limits that they have lifted on each cluster, with the former overrides.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) lifted: Lifted,
+    lifted: BTreeMap<ClusterId, BTreeMap<String, Option<String>>>,
 }
-
-/// The lifted [age limits](super::ages) of each cluster, with the overrides that they get back.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Lifted(pub(super) BTreeMap<ClusterId, BTreeMap<String, Option<String>>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -96,6 +95,7 @@ impl Ledger {
     pub fn for_new_copy(&self, replicas: usize) -> Vec<(String, String)> {
         let intents = self.settings.iter().filter_map(|(name, entry)| Some((name, entry.wanted.intent()?)));
         intents
+            .filter(|(name, _)| !AGE_LIMITS.contains(&name.as_str()))
             .filter(|(name, value)| {
                 *name != MIN_IN_SYNC || catalog::is_at_least(&replicas.to_string(), value)
             })
@@ -121,6 +121,11 @@ impl Ledger {
     /// Records that a cluster is about to get this override, so that it is not taken for intent.
     pub fn note_write(&mut self, cluster: ClusterId, name: &str, value: &str) {
         self.entry(name).on.entry(cluster).or_default().writing = Writing::Override(Some(value.into()));
+    }
+
+    /// Whether a cluster was last seen as the active one.
+    pub(super) fn is_active(&self, cluster: ClusterId) -> bool {
+        self.active == cluster
     }
 
     /// Whether a cluster was seen with the topic.
@@ -190,6 +195,7 @@ impl Ledger {
         let before = before
             .filter(|known| !known.clusters.contains_key(&active.cluster) || known.role(active).is_some());
         let mut ledger = before.cloned().unwrap_or_else(|| Self::first(active));
+        ledger.take_lifted();
         [active].into_iter().chain(standby).for_each(|topic| ledger.discount_copied_defaults(topic));
         ledger.learn_active(active);
         if let Some(standby) = standby {
@@ -207,7 +213,21 @@ impl Ledger {
             active: active.cluster,
             clusters: BTreeMap::new(),
             settings: entries.collect(),
-            lifted: Lifted::default(),
+            lifted: BTreeMap::new(),
+        }
+    }
+
+    /// Makes adaptations of them, so that they are not taken for intent.
+    fn take_lifted(&mut self) {
+        for (cluster, limits) in std::mem::take(&mut self.lifted) {
+            for (name, own) in limits {
+                let Entry { wanted, on } = self.entry(&name);
+                if let Some(own) = own.as_ref().filter(|_| wanted.intent().is_none()) {
+                    *wanted = Wanted::Intent(own.clone());
+                }
+                let writing = Writing::Override(Some(ANY_TIME.into()));
+                on.insert(cluster, Seen { own, writing, is_found: false });
+            }
         }
     }
 

@@ -3,7 +3,6 @@
 //! Kafka does not say who has set an override, so a stored [`Ledger`] tells the intent of users from Pointsman's adaptations. [`decide`]
 //! updates it from what the clusters report, and gives a [`Verdict`] for each setting on each of them.
 
-mod ages;
 mod catalog;
 mod ledger;
 mod observed;

@@ -1,6 +1,6 @@
 //! The settings of a topic as one cluster reports them.
 
-use super::catalog::{self, AGE_LIMITS, OUTAGE_TOMBSTONES, TOMBSTONES_MS};
+use super::catalog::{self, OUTAGE_TOMBSTONES, TOMBSTONES_MS};
 use crate::log::ClusterId;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -23,7 +23,6 @@ pub struct Observed {
     /// Whether another cluster may still deliver late records to it. A tombstone is all that keeps a late value from bringing its key back.
     pub(super) awaits_late: bool,
     pub(super) values: BTreeMap<String, Value>,
-    pub(super) age_limits: BTreeMap<String, Value>,
 }
 
 /// A setting on one cluster.
@@ -47,9 +46,7 @@ impl Observed {
         replicas: usize,
         values: impl IntoIterator<Item = (String, Value)>,
     ) -> Self {
-        let (mut age_limits, mut values): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            values.into_iter().partition(|(name, _)| catalog::is_local(name));
-        age_limits.retain(|name, _| AGE_LIMITS.contains(&name.as_str()));
+        let mut values = BTreeMap::from_iter(values.into_iter().filter(|(name, _)| !catalog::is_local(name)));
         let tombstones = match values.get_mut(TOMBSTONES_MS) {
             Some(Value::Default(value)) => [Some(value), None],
             Some(Value::Override { value, default }) => [Some(value), default.as_mut()],
@@ -68,7 +65,6 @@ impl Observed {
             takes_copies: false,
             awaits_late: false,
             values,
-            age_limits,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Batches of a topic's history that its present settings refuse on a standby.
 
-use super::catalog::{AHEAD_MS, CLEANUP_POLICY, SIZE_LIMITS};
+use super::catalog::{AGE_LIMITS, AHEAD_MS, ANY_TIME, CLEANUP_POLICY, SIZE_LIMITS};
 use crate::support::error::{INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE};
 
 /// What a standby has refused, and so has to accept until the copy has caught up.
@@ -8,7 +8,7 @@ use crate::support::error::{INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
 pub struct Refused {
     /// The size of the largest batch, rounded up so that growing batches need few changes.
     bytes: Option<i32>,
-    pub(super) timestamp: bool,
+    timestamp: bool,
     /// The active cluster has refused the timestamp of a late record.
     pub(super) late: bool,
     /// A compacted topic refuses records without a key.
@@ -44,7 +44,8 @@ impl Refused {
     pub(super) fn needs(self, name: &str) -> Option<String> {
         match name {
             CLEANUP_POLICY if self.record => Some("delete".into()),
-            AHEAD_MS if self.timestamp => Some(i64::MAX.to_string()),
+            AHEAD_MS if self.timestamp => Some(ANY_TIME.into()),
+            _ if self.timestamp && AGE_LIMITS.contains(&name) => Some(ANY_TIME.into()),
             _ => self.bytes.filter(|_| SIZE_LIMITS.contains(&name)).map(|bytes| bytes.to_string()),
         }
     }

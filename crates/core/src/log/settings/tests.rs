@@ -1,7 +1,10 @@
 //! The rule against a model of three clusters. Its ledger passes through the stored form, and writes can be lost.
 
 use super::{catalog::*, *};
-use crate::log::{ClusterId, Topics};
+use crate::{
+    log::{ClusterId, Topics},
+    support::error::INVALID_TIMESTAMP,
+};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -373,17 +376,65 @@ fn copied_defaults_are_no_intent_whichever_cluster_is_seen_first() {
     }
 }
 
+/// Only the first cluster refuses old records by default.
+fn with_age_limit(name: &str, default: &str) -> Chain {
+    let mut chain = Chain::stock();
+    for (cluster, default) in chain.clusters.iter_mut().zip([default, ANY_TIME, ANY_TIME]) {
+        cluster.defaults.extend(map(&[(name, default)]));
+    }
+    chain.settle_on(0);
+    chain
+}
+
 #[test]
-fn limits_on_the_age_of_records_stay_on_their_cluster() {
-    for name in ["message.timestamp.before.max.ms", "message.timestamp.difference.max.ms"] {
-        let mut chain = Chain::stock();
-        chain.clusters.iter_mut().for_each(|cluster| cluster.defaults.extend(map(&[(name, "9000")])));
+fn a_limit_on_the_age_of_records_applies_on_whichever_cluster_is_active() {
+    for (name, (default, own)) in
+        AGE_LIMITS.into_iter().flat_map(|name| [("1000", None), ("9000", Some("1000"))].map(|of| (name, of)))
+    {
+        let mut chain = with_age_limit(name, default);
+        chain.clusters[0].set(name, own);
+        chain.settle_on(0);
+        assert_eq!((chain.all(name), chain.ledger().for_new_copy(3)), (["1000", ANY_TIME, ANY_TIME], vec![]));
+
+        chain.settle_on(1);
+
+        assert_eq!(chain.all(name), ["1000", "1000", ANY_TIME]);
+    }
+}
+
+#[test]
+fn a_limit_that_was_lifted_for_a_copy_returns_when_its_cluster_is_active() {
+    let mut chain = with_age_limit(AGE_LIMITS[0], "1000");
+    chain.settle_on(1);
+    chain.play(&Event::Compare(0, INVALID_TIMESTAMP, [true; 2]));
+    assert_eq!(chain.all(AGE_LIMITS[0]), [ANY_TIME, "1000", ANY_TIME]);
+
+    chain.settle_on(0);
+
+    assert_eq!((chain.clusters[0].get(AGE_LIMITS[0]), chain.clusters[0].overrides.len()), ("1000", 0));
+}
+
+#[test]
+fn a_limit_that_an_older_release_has_lifted_or_left_on_a_standby_is_kept() {
+    let name = AGE_LIMITS[0];
+    for (lifted, present) in
+        [(serde_json::json!({ "0": { name: "1000" } }), ANY_TIME), (serde_json::json!({}), "1000")]
+    {
+        let mut chain = with_age_limit(name, ANY_TIME);
+        chain.settle_on(1);
+        let (before, mut stored) = (chain.ledger(), serde_json::to_value(chain.ledger()).unwrap());
+        stored["lifted"] = lifted;
+        assert!(chain.stored.replace_ledger(
+            &"t".into(),
+            Some(&before),
+            &serde_json::from_value(stored).unwrap()
+        ));
+        chain.clusters[0].set(name, Some(present));
+
+        chain.settle_on(1);
         chain.settle_on(0);
 
-        chain.clusters[0].set(name, Some("1000"));
-        chain.settle_on(0);
-
-        assert_eq!(chain.all(name), ["1000", "9000", "9000"]);
+        assert_eq!(chain.clusters[0].get(name), "1000");
     }
 }
 

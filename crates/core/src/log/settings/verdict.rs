@@ -2,8 +2,8 @@
 
 use super::{
     catalog::{
-        self, CLEANUP_POLICY, COMPACTION_LAGS, MIN_IN_SYNC, OUTAGE_TOMBSTONES, RETENTION_BYTES, RETENTION_MS,
-        TIMESTAMP_TYPE, TOMBSTONES_MS,
+        self, AGE_LIMITS, ANY_TIME, CLEANUP_POLICY, COMPACTION_LAGS, MIN_IN_SYNC, OUTAGE_TOMBSTONES,
+        RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, TOMBSTONES_MS,
     },
     ledger::{Entry, Ledger, Seen, Wanted, Writing},
     observed::{Observed, Value},
@@ -51,6 +51,7 @@ struct Case<'a> {
     wanted: &'a Wanted,
     /// What the cluster needs for now, whatever users want.
     floor: Option<&'a str>,
+    is_active: bool,
 }
 
 /// Decides about all settings of a topic. `standby`: `None` if it is down, or if its topic is none of Pointsman's business.
@@ -66,9 +67,11 @@ pub fn decide(
     let keeps_tombstones = active.awaits_late
         && !ledger.is_found(active.cluster, TOMBSTONES_MS)
         && active.effective(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"));
-    let for_outage =
-        |name: &str| (keeps_tombstones && name == TOMBSTONES_MS).then(|| OUTAGE_TOMBSTONES.into());
-    let mut of_active = judge(&mut ledger, active, for_outage);
+    let for_late_records = |name: &str| match name {
+        TOMBSTONES_MS if keeps_tombstones => Some(OUTAGE_TOMBSTONES.into()),
+        _ => (refused.late && AGE_LIMITS.contains(&name)).then(|| ANY_TIME.into()),
+    };
+    let of_active = judge(&mut ledger, active, for_late_records);
     // A copy holds all that clients can read, also where the active cluster keeps more than is wanted.
     let kept = |name: &str| {
         let is_kept = matches!(of_active.0.get(name), Some(Verdict::Tolerate | Verdict::Withhold));
@@ -81,11 +84,7 @@ pub fn decide(
         TIMESTAMP_TYPE if standby.is_some_and(|standby| standby.takes_copies) => Some("CreateTime".into()),
         _ => higher(name, kept(name), refused.needs(name).as_deref()).map(str::to_owned),
     };
-    let mut of_standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
-    ledger.lifted.judge(active, refused.late, &mut of_active);
-    if let Some(standby) = standby {
-        ledger.lifted.judge(standby, refused.timestamp, &mut of_standby);
-    }
+    let of_standby = standby.map(|standby| judge(&mut ledger, standby, floor)).unwrap_or_default();
     let harmless = standby.map(|standby| of_standby.harmless(standby)).unwrap_or_default();
     ledger.shrink();
     Decision { ledger, active: of_active, standby: of_standby, harmless }
@@ -93,7 +92,7 @@ pub fn decide(
 
 fn judge(ledger: &mut Ledger, topic: &Observed, floor: impl Fn(&str) -> Option<String>) -> Verdicts {
     let may_expire = ledger.wanted(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete"));
-    let mut verdicts = Verdicts::default();
+    let (mut verdicts, is_active) = (Verdicts::default(), ledger.is_active(topic.cluster));
     // By the order of the names, the policy is decided before the retention.
     for (name, value) in &topic.values {
         let would_expire = [RETENTION_MS, RETENTION_BYTES].contains(&&**name)
@@ -101,7 +100,7 @@ fn judge(ledger: &mut Ledger, topic: &Observed, floor: impl Fn(&str) -> Option<S
         let floor = if would_expire && !may_expire { Some("-1".into()) } else { floor(name) };
         let Entry { wanted, on } = ledger.entry(name);
         let seen = on.entry(topic.cluster).or_default();
-        let verdict = Case { name, value, topic, wanted, floor: floor.as_deref() }.verdict(seen);
+        let verdict = Case { name, value, topic, wanted, floor: floor.as_deref(), is_active }.verdict(seen);
         seen.writing = verdict.write().map_or(Writing::Nothing, |own| Writing::Override(own.map(Into::into)));
         if verdict != Verdict::InStep {
             verdicts.0.insert(name.clone(), verdict);
@@ -209,7 +208,10 @@ impl Case<'_> {
         let usual = self.usual_override();
         let usual = usual.as_deref();
         seen.is_found &= !self.can_take_over(usual);
-        if seen.is_found {
+        if AGE_LIMITS.contains(&self.name) && self.floor.is_none() && (seen.is_found || !self.is_active) {
+            // A standby keeps what it has, unless that refuses a copy.
+            return if seen.is_found { Verdict::Tolerate } else { Verdict::InStep };
+        } else if seen.is_found {
             return self.verdict_on_found(usual);
         }
         let goal = match (self.floor, usual.or(self.value.broker_default())) {
