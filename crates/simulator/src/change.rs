@@ -25,6 +25,8 @@ pub(crate) enum Change {
     CompactCopy,
     /// The older half of a partition is deleted.
     DeleteRecords(At),
+    /// The same through a follower of a fleet, whose leader dies at that moment.
+    DeleteRecordsWithoutLeader,
     /// The topic is deleted on the standby.
     DeleteCopy,
     /// A further topic with records is deleted and created again through Pointsman.

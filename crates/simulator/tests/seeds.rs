@@ -225,6 +225,7 @@ fn some_races_have_no_violation() {
         "resent-batch-has-a-misplaced-copy",
         "copy-is-deleted-after-a-switch",
         "leader-dies-at-a-deletion",
+        "leader-dies-while-records-are-deleted",
         "transaction-goes-on-in-the-second-chain",
         "abort-follows-a-replay-and-a-restart",
     ] {
@@ -245,6 +246,7 @@ fn no_race_has_a_violation() {
         "member-rejoins-by-itself-at-a-switch",
         "copy-begins-anew-on-another-instance",
         "leader-dies-at-a-deletion",
+        "leader-dies-while-records-are-deleted",
         "instance-starts-after-an-election",
         "copy-is-deleted-after-a-switch",
         "producer-is-renewed-after-a-restart",

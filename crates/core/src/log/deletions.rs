@@ -1,6 +1,6 @@
 //! What clients have deleted through Pointsman. Only that follows to the standbys, so a cluster that has lost its data empties no copy.
 
-use super::{ClusterId, Logs, Topics};
+use super::{ClusterId, Generation, Logs, Topics};
 use crate::{
     fleet::facts::{DeletedTopic, Deletion},
     limits::COPY_DELETIONS,
@@ -26,7 +26,18 @@ pub struct SeenDeletion {
 
 /// The deletions of copied topics that an instance knows of, until the standbys have followed. A leader can miss one, or die before it has stored it.
 #[derive(Debug, Default)]
-pub struct PendingDeletions(Mutex<BTreeMap<Arc<str>, DeletedTopic>>);
+pub struct PendingDeletions {
+    topics: Mutex<BTreeMap<Arc<str>, DeletedTopic>>,
+    /// The topics in which this instance's clients have deleted records, until a state shows that as due.
+    records: Mutex<BTreeMap<Arc<str>, DeletedRecords>>,
+}
+
+#[derive(Debug)]
+struct DeletedRecords {
+    cluster: ClusterId,
+    /// [`Topics::last_due`] at that time.
+    before: Option<Generation>,
+}
 
 impl SeenDeletions {
     /// Notes one that the active cluster has accepted.
@@ -55,6 +66,19 @@ impl PendingDeletions {
         }
     }
 
+    /// Notes that a client has deleted records on `home`, the active cluster of this state.
+    pub(crate) fn note_records(&self, topic: &str, topics: &Topics, home: ClusterId) {
+        let mut all = self.records();
+        if all.len() < COPY_DELETIONS {
+            all.insert(topic.into(), DeletedRecords { cluster: home, before: topics.last_due(topic) });
+        }
+    }
+
+    /// The topics whose deleted records no published state has had yet.
+    pub fn missing_records(&self) -> Vec<Arc<str>> {
+        self.records().keys().cloned().collect()
+    }
+
     /// Whether the topic with this [identity](Topics::identity) is deleted, and has no id. The next one of its name passes for it meanwhile.
     #[inline]
     pub fn has(&self, topic: &str, identity: Uuid) -> bool {
@@ -71,6 +95,10 @@ impl PendingDeletions {
 
     /// Forgets those that a published state has dealt with. They stay while they are due, because sessions adopt that state a little later.
     pub fn forget_followed(&self, logs: &Logs, topics: &Topics, home: ClusterId) {
+        self.records().retain(|topic, deleted| {
+            let has_copy = logs.copies(topic).iter().any(|standby| *standby != home && !standby.is_foreign());
+            deleted.cluster == home && has_copy && topics.last_due(topic) <= deleted.before
+        });
         self.all().retain(|topic, deleted| {
             deleted.is_missing_in(topic, logs, topics, home)
                 || (deleted.incarnation < topics.incarnation(topic)
@@ -81,10 +109,22 @@ impl PendingDeletions {
     /// Forgets all.
     pub fn clear(&self) {
         self.all().clear();
+        self.records().clear();
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, DeletedTopic>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.topics.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn records(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, DeletedRecords>> {
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Topics {
+    /// The generation of the newest deletion in a topic that a standby has yet to follow.
+    pub(crate) fn last_due(&self, topic: &str) -> Option<Generation> {
+        self.deletions.values().filter_map(|due| due.get(topic)).map(|(_, generation)| *generation).max()
     }
 }
 
@@ -140,6 +180,23 @@ mod tests {
         assert!(!pending.has("orders", Uuid::from_u64_pair(0, 7)));
         topics.deletions.clear();
         assert_eq!(after_round(&topics), (0, false));
+    }
+
+    #[test]
+    fn deleted_records_are_missing_until_a_state_has_a_newer_deletion() {
+        let (pending, logs, mut topics) = deleted();
+        let due = |generation| [("orders".into(), (Deletion::Records, generation))].into();
+        topics.deletions.insert(STANDBY, due(5));
+        pending.note_records("orders", &topics, HOME);
+        pending.note_records("uncopied", &topics, HOME);
+
+        let missing = [due(5), BTreeMap::new(), due(7)].map(|due| {
+            topics.deletions.insert(STANDBY, due);
+            pending.forget_followed(&logs, &topics, HOME);
+            pending.missing_records().join(" ")
+        });
+
+        assert_eq!(missing, ["orders", "orders", ""]);
     }
 
     #[test]

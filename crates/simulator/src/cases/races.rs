@@ -70,6 +70,11 @@ pub(super) const ALL: &[Case] = &[
         |usual| Setup { has_topic_ids: false, ..synchronous(world(fleet(usual))) },
         &[change(Change::RecreateWithoutLeader), SUDDEN],
     ),
+    case(
+        "leader-dies-while-records-are-deleted",
+        |usual| world(fleet(usual)),
+        &[change(Change::DeleteRecordsWithoutLeader), SUDDEN],
+    ),
     // The new process has missed the election, so its answers wait until it has checked the copies that others make.
     case(
         "instance-starts-after-an-election",

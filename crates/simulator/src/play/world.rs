@@ -58,6 +58,9 @@ struct Target {
     orders: String,
 }
 
+/// A way to send a request through Pointsman.
+type Ask = fn(&mut Play, Request) -> Result<(), String>;
+
 impl Play {
     /// Returns when Pointsman has had the time to notice the change.
     pub(super) fn change(&mut self, change: Change, step: &Step) -> Result<(), String> {
@@ -105,12 +108,17 @@ impl Play {
                 (Event::StandbyDamage, self.set_default(At::Standby, TINY))
             }
             Change::CompactCopy => (Event::StandbyDamage, self.compact_copy()),
-            Change::DeleteRecords(At::Pointsman) => (Event::Deletion, self.delete_records()),
+            Change::DeleteRecords(At::Pointsman) => {
+                (Event::Deletion, self.delete_records(Self::ask_pointsman))
+            }
+            Change::DeleteRecordsWithoutLeader => {
+                (Event::Deletion, self.delete_records(Self::ask_without_leader))
+            }
             Change::DeleteRecords(At::Active) => (Event::Deletion, self.delete_directly(At::Active)),
             Change::DeleteRecords(At::Standby) => (Event::StandbyDamage, self.delete_directly(At::Standby)),
             Change::DeleteCopy => (Event::StandbyDamage, self.delete_copy()),
-            Change::Recreate => (Event::Deletion, self.recreate(Self::delete_topic)),
-            Change::RecreateWithoutLeader => (Event::Deletion, self.recreate(Self::delete_without_leader)),
+            Change::Recreate => (Event::Deletion, self.recreate(Self::ask_pointsman)),
+            Change::RecreateWithoutLeader => (Event::Deletion, self.recreate(Self::ask_without_leader)),
             Change::Write(at) => {
                 let topics = self.followed.clone();
                 (
@@ -209,14 +217,13 @@ impl Play {
     }
 
     /// Only readers know the offsets that clients see.
-    fn delete_records(&mut self) -> Result<(), String> {
+    fn delete_records(&mut self, ask: Ask) -> Result<(), String> {
         let mut reads = self.applications.day().topics[self.orders.index].readers[0].reads.clone();
         reads.retain(|read| read.partition == 0);
         let before = reads.get(reads.len() / 2).ok_or("no record was read")?.offset;
         let deleted = reads.into_iter().filter(|read| read.offset < before).map(|read| read.id);
         self.custody(&self.orders, |custody| custody.release(sys::now(), deleted));
-        let Target { servers, orders, .. } = self.target(At::Pointsman)?;
-        self.stage.ask(&servers, &Request::delete_records(&orders, before.cast_signed()))?;
+        ask(self, Request::delete_records(&self.orders.name, before.cast_signed()))?;
         self.custody(&self.orders, |custody| custody.note_deletion(sys::now(), 0, before));
         Ok(())
     }
@@ -245,7 +252,7 @@ impl Play {
     }
 
     /// The judge does not know the records of the former topic, so no reader may get them.
-    fn recreate(&mut self, delete: fn(&mut Self, &str) -> Result<(), String>) -> Result<(), String> {
+    fn recreate(&mut self, ask: Ask) -> Result<(), String> {
         let (name, servers) =
             (format!("b-{}", self.applications.names().len()), self.stage.setup.bootstrap());
         self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
@@ -253,7 +260,7 @@ impl Play {
             self.stage.ask(&servers, &Request::produce(&name, Record::now(None, Some("former".into()))))?;
         }
         self.stage.machine.run_for(COPIED_WITHIN);
-        delete(self, &name)?;
+        ask(self, Request::delete_topic(&name))?;
         self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
         let topic = self.applications.add_topic(&name, PARTITIONS, false);
         observer::restart(&mut self.stage, &self.applications);
@@ -262,15 +269,15 @@ impl Play {
         Ok(())
     }
 
-    fn delete_topic(&mut self, name: &str) -> Result<(), String> {
-        self.stage.ask(&self.stage.setup.bootstrap(), &Request::delete_topic(name))
+    fn ask_pointsman(&mut self, request: Request) -> Result<(), String> {
+        self.stage.ask(&self.stage.setup.bootstrap(), &request)
     }
 
     /// The answer may be a time-out.
-    fn delete_without_leader(&mut self, name: &str) -> Result<(), String> {
+    fn ask_without_leader(&mut self, request: Request) -> Result<(), String> {
         let (leader, mut followers) = (self.stage.leader()?, self.stage.setup.bootstrap());
         followers.remove(leader);
-        let _answer = self.stage.machine.spawn(TOOL, Request::delete_topic(name).send(followers, TOOL));
+        let _answer = self.stage.machine.spawn(TOOL, request.send(followers, TOOL));
         let crash = Fault::Crash { instance: leader, down: LEADER_DOWN };
         self.strike(&Step { fault: Some((Duration::ZERO, crash)), ..Step::of(plan::Event::Quiet) })?;
         self.stage.await_ready()
@@ -410,7 +417,7 @@ fn time_to_notice(change: Change) -> Duration {
         | Change::StandbyDefault
         | Change::CompactCopy => SETTINGS_WITHIN + NOTICED_WITHIN,
         Change::ReadStandby => Duration::ZERO,
-        Change::DeleteRecords(At::Pointsman) => DELETED_WITHIN,
+        Change::DeleteRecords(At::Pointsman) | Change::DeleteRecordsWithoutLeader => DELETED_WITHIN,
         // The last connection is muted for so long.
         Change::Quota(_, time) => time,
         Change::DeleteRecords(_)

@@ -98,6 +98,10 @@ impl ChainLogs {
             journal.note(Fact::DeletionPending(topic, deleted));
             self.copiers.remind_at = now + REMINDER_INTERVAL;
         }
+        for topic in pending.missing_records().into_iter().take(REMINDED) {
+            self.copiers.deleted.note(&topic, Deletion::Records, None);
+            self.copiers.remind_at = now + REMINDER_INTERVAL;
+        }
     }
 
     /// A standby has followed these deletions, each with its generation.

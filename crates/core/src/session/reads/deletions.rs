@@ -102,8 +102,9 @@ impl Session {
             .map(|topic| topic.str("Name"))
         {
             logs.deletions.note(topic, Deletion::Records, None);
+            logs.pending_deletions.note_records(topic, &logs.topics, home);
             if logs.logs.copies(topic).iter().any(|standby| logs.term(*standby).is_some()) {
-                records.push((topic.into(), Following::Noted(last_due(logs, topic))));
+                records.push((topic.into(), Following::Noted(logs.topics.last_due(topic))));
             }
         }
         let mut topics = Vec::new();
@@ -130,7 +131,7 @@ impl Session {
 impl HeldDeletion {
     fn drop_followed_records(&mut self, logs: &OneLog) {
         self.records.retain_mut(|(topic, following)| {
-            if matches!(*following, Following::Noted(before) if last_due(logs, topic) > before) {
+            if matches!(*following, Following::Noted(before) if logs.topics.last_due(topic) > before) {
                 *following = Following::Due;
             }
             let is_due =
@@ -146,10 +147,6 @@ impl HeldDeletion {
                     && !logs.clusters.live().any(|standby| logs.topics.awaits_deletion(standby, topic))
             })
     }
-}
-
-fn last_due(logs: &OneLog, topic: &str) -> Option<Generation> {
-    logs.topics.deletions.values().filter_map(|due| due.get(topic)).map(|(_, generation)| *generation).max()
 }
 
 fn decoded(exchange: &Exchange) -> Option<Struct> {
