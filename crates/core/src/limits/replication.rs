@@ -100,8 +100,8 @@ pub const SYNC_TOPIC_HASHES: u32 = 1_024;
 pub const INTERRUPTED_BYTES: usize = 64 << 10;
 /// Open transactions that an instance reports at a fence, or remembers beside its table: more than [`INTERRUPTED_BYTES`] can list.
 pub const INTERRUPTED_NOTES: usize = 550;
-/// Renewals that are still kept for commits when further ones end, or a fleet forgets its producers once more.
-pub const FORGOTTEN_RENEWALS: usize = 10_000;
+/// Renewals that are still kept for commits after they have ended, beside those that a fleet has last forgotten at once. Each takes 100 bytes.
+pub const FORMER_RENEWALS: usize = 10_000;
 /// Bytes of a stored replay: about 5,000 pairs of a transaction and a partition. A switch with more is cancelled.
 pub const REPLAY_BYTES: usize = 256 << 10;
 /// Partitions that a replay writes at once.

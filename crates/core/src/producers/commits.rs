@@ -155,9 +155,11 @@ impl Commits {
 
     /// Whether a commit that the active cluster cannot take may be the retry of one that a former cluster has carried out.
     pub(crate) fn may_have_committed(&self, producer: Identity) -> bool {
-        self.holders
-            .may_have_committed(producer)
-            .unwrap_or_else(|| self.in_doubt(producer.id) || self.holders.has_moved(producer.id))
+        self.holders.may_have_committed(producer).unwrap_or_else(|| {
+            self.in_doubt(producer.id)
+                || self.holders.has_moved(producer.id)
+                || self.holders.formerly_renewed_in(producer).is_some()
+        })
     }
 
     /// Whether the outcome of a producer's commit is unknown.

@@ -9,6 +9,7 @@
 //! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`topic_usage.rs`).
 
 mod chain_choice;
+mod former;
 mod interrupted;
 mod manifests;
 mod renewal;
@@ -68,8 +69,7 @@ struct Table {
     bytes: usize,
     /// For the present term of each chain.
     aliases: BTreeMap<i64, resumed::Aliases>,
-    /// The renewals of producers that were forgotten or have other ids now, each with its term.
-    forgotten_renewals: HashMap<i64, (i64, Renewed)>,
+    former: former::FormerRenewals,
     /// How many renewals this instance has learnt of. The aliases of a term count as one.
     renewals: u64,
     /// That count when the newest aliases came.
@@ -233,6 +233,7 @@ impl Holders {
     /// If a commit repeats one that has succeeded: its term, and what the client goes on with.
     pub(crate) fn repeated_commit(&self, producer: Identity) -> Option<(i64, Identity)> {
         let table = self.table();
+        let producer = table.succeeding(producer).unwrap_or(producer);
         let holder =
             table.producers.get(&producer.id).filter(|holder| holder.open.is_none() && !holder.deferred)?;
         let (term, epoch) = holder.committed.filter(|_| !table.is_partial())?;
@@ -330,7 +331,7 @@ impl Table {
             return;
         }
         let former = self.names.get(name).copied();
-        former.inspect(|former| self.keep_renewal(*former));
+        former.inspect(|former| self.keep_renewal(*former, producer.id));
         let former = former.and_then(|former| self.forget(former));
         self.forget(producer.id);
         let (name, usage, succession) = former.map_or_else(

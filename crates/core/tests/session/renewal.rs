@@ -465,6 +465,17 @@ fn the_coordinator_answers_the_resent_commit_that_has_ended_a_renewal() {
 }
 
 #[test]
+fn that_commit_gets_its_answer_after_a_further_switch_too() {
+    let (mut rig, producer) = with_a_lost_answer(Vec::new());
+    rig.switch_back();
+
+    rig.ask(END_TXN, 5, &of(producer).with("Committed", true));
+
+    let (reply, next) = (rig.reply(), ProducerIds::new("main", 1).given(70).expect("fits"));
+    assert_eq!((reply.i16("ErrorCode"), reply.int("ProducerId"), reply.i16("ProducerEpoch")), (0, next, 5));
+}
+
+#[test]
 fn no_other_request_uses_a_renewal_that_has_ended() {
     let (mut rig, producer) = with_a_lost_answer(Vec::new());
 

@@ -1,7 +1,7 @@
 //! Renewed producers: the id, epoch and sequence numbers under which a cluster knows a producer of another term.
 
-use super::{Holder, Holders, Identity, PARTITION, Renewal, Table};
-use crate::{TopicPartition, limits::FORGOTTEN_RENEWALS, log::Alias, support::sequence::precedes};
+use super::{Holders, Identity, PARTITION, Renewal, Table};
+use crate::{TopicPartition, log::Alias, support::sequence::precedes};
 use std::sync::Arc;
 
 /// A producer of another term.
@@ -47,16 +47,6 @@ impl Holders {
     /// How the cluster of this term knows a producer of another one, if it was given an id there.
     pub fn here(&self, producer: i64, term: i64) -> Option<Renewed> {
         self.table().here(producer, term)
-    }
-
-    /// As [`Self::here`], or the renewal of a producer that was forgotten or has got another id since. That one only serves to commit:
-    /// another instance may lack it, and answer an abort by itself. A coordinator fences it if it is outdated.
-    pub(crate) fn here_for_commit(&self, producer: i64, term: i64) -> Option<Renewed> {
-        let table = self.table();
-        let forgotten = table.forgotten_renewals.get(&producer).filter(|(known, _)| *known == term);
-        // An alias outlasts its transaction, so it can be of an earlier epoch.
-        let all = forgotten.map(|(_, renewed)| *renewed).into_iter().chain(table.here(producer, term));
-        all.max_by_key(|renewed| renewed.epoch)
     }
 
     /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
@@ -141,36 +131,7 @@ impl Holders {
     }
 }
 
-impl Holder {
-    /// Its renewal with the term of that.
-    fn renewed(&self) -> Option<(i64, Renewed)> {
-        let Renewal::Done(term, here) = self.renewal else { return None };
-        Some((term, Renewed { epoch: self.epoch, here }))
-    }
-}
-
 impl Table {
-    /// Before producers are forgotten.
-    pub(super) fn keep_renewals(&mut self) {
-        self.limit_forgotten_renewals();
-        let all = self.producers.iter().filter_map(|(id, holder)| Some((*id, holder.renewed()?)));
-        self.forgotten_renewals.extend(all);
-    }
-
-    /// Before a producer gets another id. With KIP-890 the answer to its commit does that, and it resends the commit if that answer is lost.
-    pub(super) fn keep_renewal(&mut self, producer: i64) {
-        if let Some(renewed) = self.producers.get(&producer).and_then(Holder::renewed) {
-            self.limit_forgotten_renewals();
-            self.forgotten_renewals.insert(producer, renewed);
-        }
-    }
-
-    fn limit_forgotten_renewals(&mut self) {
-        if self.forgotten_renewals.len() > FORGOTTEN_RENEWALS {
-            self.forgotten_renewals.clear();
-        }
-    }
-
     fn renewal_number(&mut self, producer: Identity) -> u64 {
         self.holder(producer).map_or(0, |holder| holder.renewed_as).max(self.resumed_as)
     }

@@ -382,10 +382,11 @@ impl Session {
         }
         if transactions::begins(key, version) {
             commits.holders.opened(holder, ids.term(), now);
-        } else if let Some(producer) =
-            producer.filter(|producer| scan.commits_transaction && producer.id == holder.id)
-        {
-            commits.holders.note_commit(holder, ids.term(), producer.epoch);
+        } else if let Some(producer) = producer.filter(|_| scan.commits_transaction) {
+            // A renewed producer has got the id of its renewal, with the next epoch.
+            let epoch =
+                if producer.id == holder.id { producer.epoch } else { holder.epoch.saturating_sub(1) };
+            commits.holders.note_commit(holder, ids.term(), epoch);
         }
     }
 

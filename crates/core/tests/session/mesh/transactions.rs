@@ -221,6 +221,23 @@ fn a_transaction_on_another_chain_needs_no_abort() {
     assert_eq!(init(&mut rig, 901).0, 1);
 }
 
+#[test]
+fn a_commit_that_has_given_its_producer_another_id_is_resent_to_the_same_chain() {
+    let mut rig = rig();
+    let producer = begin_elsewhere(&mut rig);
+    let commit =
+        Struct::new().with("TransactionalId", "tx").with("ProducerId", producer).with("Committed", true);
+
+    let sent = [(); 2].map(|()| {
+        rig.ask(26, 5, &commit);
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ProducerId", 900).with("ProducerEpoch", 1));
+        (sent.to.chain, sent.body.int("ProducerId"), rig.reply().i16("ErrorCode"))
+    });
+
+    assert_eq!(sent, [(1, 900, 0); 2]);
+}
+
 /// With transactions of Kafka 4 each answer to EndTxn gives the producer an id of the chain that had the transaction.
 #[test]
 fn a_producer_with_an_id_of_another_chain_comes_back_to_the_home_chain() {

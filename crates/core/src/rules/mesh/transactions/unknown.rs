@@ -34,6 +34,10 @@ pub(super) fn begin(asked: &Asked, producer: Identity, request: &Struct) -> Opti
     if asked.key == ApiKey::INIT_PRODUCER_ID {
         origin.filter(|chain| of.chain(*chain).is_live()).map(Next::Pass)
     } else if request.bool("Committed") {
+        let renewed_on = holders.formerly_renewed_in(producer).and_then(|term| existing(asked, term));
+        if let Some(chain) = renewed_on.filter(|_| asked.version >= END_GIVES_ID) {
+            return Some(Next::Pass(chain));
+        }
         Some(origin.map_or_else(|| in_doubt(asked), |chain| commit(asked, chain, request)))
     } else {
         // Even if the origin is down: a transaction that stayed open there would become a part of the next one.
