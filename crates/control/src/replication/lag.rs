@@ -334,7 +334,10 @@ impl Common {
     }
 
     fn reason(&self, partition: &Partition) -> Option<String> {
-        partition.reason().or_else(|| self.unapplied.map(|name| format!("{name} keeps less on the standby")))
+        let is_in_doubt = partition.memory.is_in_doubt() || self.is_unaudited;
+        let doubt = || "compaction may have changed the copy, which is being compared".into();
+        let unapplied = || self.unapplied.map(|name| format!("{name} keeps less on the standby"));
+        partition.reason().or_else(unapplied).or_else(|| is_in_doubt.then(doubt))
     }
 }
 
@@ -359,7 +362,9 @@ impl Standing {
             stage: places.map_or(Stage::Absent, Places::stage),
             needs_operator: partition.need().is_some(),
             is_checked: is_checked && common.is_same_topic && end.is_some(),
-            has_settings: common.unapplied.is_none() && !partition.memory.needs_audit && !common.is_unaudited,
+            has_settings: common.unapplied.is_none()
+                && !partition.memory.is_in_doubt()
+                && !common.is_unaudited,
             lag: partition.memory.lag,
             commits_age: common.commits_age,
         };

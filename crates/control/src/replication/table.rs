@@ -173,7 +173,7 @@ impl Partitions {
                     now,
                 );
                 has_moves |= partition.custody != before;
-                if has_new_role && !leads && partition.memory.needs_audit {
+                if has_new_role && !leads && partition.memory.is_in_doubt() {
                     table.unaudited.insert(topic.clone());
                     self.apply(partition, Event::AuditDue(false), now);
                 }

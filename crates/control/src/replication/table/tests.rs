@@ -61,6 +61,17 @@ fn a_leader_that_steps_down_passes_its_audits_on() {
 }
 
 #[test]
+fn so_does_one_that_has_met_a_hole() {
+    let (former, next) = (table(true), table(true));
+    former.send(&orders(), Event::Lane(LaneEvent::MetHole), NOW);
+
+    former.hear(&Others::default(), false, NOW);
+    pass(&former, &next);
+
+    assert!(next.read()[&orders()].memory.needs_audit && !former.read()[&orders()].memory.is_in_doubt());
+}
+
+#[test]
 fn a_new_copier_knows_a_stop_from_its_first_report_and_for_as_long_as_it_lasts() {
     let (leader, follower) = (table(true), table(false));
     leader.send(&orders(), Event::Returned(Err(Fault::lasting("give it Write"))), NOW);

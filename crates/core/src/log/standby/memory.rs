@@ -69,6 +69,11 @@ impl Memory {
         longest.is_some_and(|longest| self.finding == Finding::Difference || lag >= longest)
     }
 
+    /// Whether only an audit or a new copy can show that a table's copy is right.
+    pub fn is_in_doubt(&self) -> bool {
+        self.needs_audit || self.finding != Finding::None
+    }
+
     /// A step was decided for such a copy.
     pub fn note_step(&mut self, is_whole: bool, is_empty: bool, now: Now) {
         // A further tombstone can expire between the audit and the copy.

@@ -48,6 +48,8 @@ impl Facts {
                 places.is_whole && self.memory.rebuilt_at.is_none() && rest.real < self.source.end;
             let holes = match self.memory.finding {
                 Finding::HarmlessHole if rest.real < self.source.end => Holes::Audited,
+                // Another instance has passed it meanwhile.
+                Finding::HarmlessHole => return Ok(Step::Audit),
                 _ if may_be_old && self.is_older(longest_lag)? => Holes::Suspect,
                 _ => Holes::Harmless,
             };
