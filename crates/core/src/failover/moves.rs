@@ -12,16 +12,16 @@
 //!
 //! A *log* is the sequence of offsets that clients see for a partition. It consists of *spans*, each a range of offsets on one cluster.
 //! A move ends the last span of each log, and opens one on the target. A chain whose clients see the brokers' own offsets has no logs, so
-//! they go on after the fence.
+//! it has nothing to measure, and its clients go on after the fence.
 //!
 //! In a fleet the leader owns a move, and instances serve only by what etcd has. If the leader of a failover dies, the next one starts from that:
 //!
-//! | etcd has | clients | the next leader |
-//! | --- | --- | --- |
-//! | the old active cluster | use that | decides again, by what the probes of all instances say |
-//! | the fence: no active cluster | wait | waits until all instances have confirmed the fence or lost their lease. It chooses a target, and measures |
-//! | the target, with the old logs | wait | measures for that target. Its logs may differ from its predecessor's, but no client has seen those |
-//! | the target with the new logs, which one transaction writes | go on, on each instance that has read them | copies the state to the clusters |
+//! | it dies | etcd has | clients | the next leader |
+//! | --- | --- | --- | --- |
+//! | before the fence | the old active cluster | use that | decides again, by what the probes of all instances say |
+//! | in the fence, which ends with the choice of a target | the fence: no active cluster | wait | waits until all instances have confirmed the fence or lost their lease. It chooses a target, and measures |
+//! | while it measures or stores | the target, with the old logs | wait | measures for that target. Its logs may differ from its predecessor's, but no client has seen those |
+//! | after that | the target with the new logs, which one transaction writes | go on, on each instance that has read them | copies the state to the clusters |
 
 use crate::{
     Now,

@@ -18,7 +18,7 @@ pub struct Assignment {
     since: Now,
     /// Whether a wait was put down to moving work since then.
     has_excused: bool,
-    /// The assignments in a row before this one for which that is true.
+    /// How many assignments in a row before this one have excused a wait.
     excuses: u32,
 }
 

@@ -79,7 +79,7 @@ impl Others {
         }
     }
 
-    /// The topics that they ask the leader to audit.
+    /// The topics that they ask the leader to *audit*: to compare all their records on both clusters.
     pub fn unaudited(&self) -> impl Iterator<Item = &Arc<str>> {
         self.reports.iter().flat_map(|report| &report.unaudited)
     }

@@ -10,7 +10,8 @@
 //! the leader may store one. A fault that needs an operator stays with the leader, which meets it too. The leader keeps its own share, stuck or not.
 //!
 //! Both may copy while a report is on its way. The standby drops a repeated batch by its sequence, and a copier verifies each offset that it gets.
-//! None of this takes a standby out of sync: only a wait does (`inquiry.rs`), or a copy that has stopped or differs.
+//! None of this takes a standby out of sync. The leader does that for an overdue wait (`inquiry.rs`), or for a copy that has stopped or differs.
+//! If that concerns only some topics, it takes only those out.
 
 use super::Remark;
 
@@ -103,7 +104,7 @@ impl Custody {
             Taken::No if is_asked => Taken::Pending,
             // The follower cannot take it back yet, has no copier, or would only meet the same fault.
             taken if is_asked || is_fenced || needs_operator => taken,
-            // The leader looks for the trouble itself. If it is stuck and the follower is well, the follower does better.
+            // The leader keeps it until it has tried the copy itself. If only the leader is stuck, the follower gets it back.
             Taken::Pending if is_up && !self.is_stuck => Taken::Pending,
             Taken::No | Taken::Pending | Taken::Progressed => Taken::No,
         };

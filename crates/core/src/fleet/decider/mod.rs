@@ -9,10 +9,12 @@
 //! ```
 //!
 //! A *chain* is a list of clusters, of which one is active. Each instance writes a *report* to etcd, and a *view* is one reading of all reports.
-//! For each cluster a report has a *contact*, which is the result of the last probes, and a *vote*, which waits out a stall and causes failovers.
+//! For each cluster a report has a *contact*, which is the result of the last probes, and a *vote*, which turns to "lost" only when probes have
+//! failed for longer than `health` allows. Votes cause a failover. Contacts change sooner, so they predict it and decide who works.
 //! An instance *misses* a cluster if its probes fail. It is *cut off* if another instance reaches that cluster. A cluster that fails for all
 //! cuts nobody off. An instance *steps aside* by closing the connections of its clients. One that lacks only a synchronous standby need
-//! not, because a *helper* waits for that in its place (`log/synchronous/delegation.rs`).
+//! not, because a *helper* waits for that in its place (`log/synchronous/delegation.rs`). Without a helper it steps aside too, if another
+//! instance lacks neither cluster.
 //!
 //! This file has what follows from a view, so all instances compute the same. Only the leader makes findings (`check.rs`), and only it takes a
 //! standby out of sync for a wait (`inquiry.rs`). It also takes over any partition whose copier is stuck (`custody.rs`, `copies.rs`).
@@ -47,7 +49,7 @@ type Names<'a> = BTreeSet<&'a Arc<str>>;
 pub struct Reach<'a> {
     reports: &'a BTreeMap<Arc<str>, Report>,
     leader: Option<&'a str>,
-    /// Whose probes cause a failover.
+    /// Whose votes cause a failover.
     decide: Decide,
 }
 
@@ -124,7 +126,7 @@ impl<'a> Reach<'a> {
         self.contacts(cluster).any(|(_, contact)| contact.is_active)
     }
 
-    /// Whether the instances whose probes cause a failover miss a cluster.
+    /// Whether the instances whose votes count miss a cluster by their contacts. Their votes will follow if that lasts.
     fn is_given_up(self, cluster: &str) -> bool {
         match self.leader.filter(|_| self.decide == Decide::Leader) {
             Some(leader) => {
@@ -145,7 +147,8 @@ impl<'a> Reach<'a> {
         self.decide == Decide::Majority && found > 0 && 2 * found == self.contacts(cluster).count()
     }
 
-    /// Whether more instances could serve on a standby than on the active cluster, of which half have waited out a stall.
+    /// Whether the chain should move to a standby: exactly half of the instances have voted the active cluster lost, and most reach the standby.
+    /// The leader reaches both, so it completes the copy first, and cancels the move if it cannot. Until then that half steps aside.
     pub fn breaks_tie(self, [active, standby]: [&str; 2]) -> bool {
         let has_lost = |name: &Arc<str>| {
             self.reports[name].clusters.get(active).is_some_and(|vote| vote.standing == Standing::Lost)

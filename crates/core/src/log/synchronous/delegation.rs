@@ -6,8 +6,12 @@
 //!     └─────────┴◀──────── answer ◀──────┘
 //! ```
 //!
-//! Letters may be lost, late or repeated. So a question lists all that is open, and replaces those with lower numbers. A job runs only
-//! where it was first sent, and only until it is done: a note that came again after its answer would change the next transaction.
+//! *Marks* say how far a standby has each partition. A session waits for a mark, or for a *job*: copying a commit, or noting a step of a
+//! transaction in the journal. Questions and the helper's answers travel as *letters*, which may be lost, late or repeated. So a question lists
+//! all that is open, and replaces those with lower numbers.
+//!
+//! A job never runs after it was answered, because a repeated step would change the producer's next transaction. So it stays with its first
+//! helper for that one's *tenure*: the unbroken time in which an instance may serve. Only then is it taken back.
 
 use super::{Errand, Job, Marks, Need, PartitionId, Wanted};
 use crate::{
@@ -28,7 +32,7 @@ use uuid::Uuid;
 pub struct Helper {
     /// Its name.
     pub name: Arc<str>,
-    /// As its report has it.
+    /// The one in its report.
     pub tenure: Tenure,
 }
 
@@ -50,7 +54,7 @@ enum Body {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Question {
     number: u64,
-    /// That of its receiver.
+    /// The helper's tenure, as the asker knows it.
     tenure: Tenure,
     needs: Vec<(Vouched, Wanted)>,
     jobs: Vec<(u64, Job)>,
@@ -81,7 +85,7 @@ pub struct Delegation {
     repeat_at: Now,
     /// By instance and id. An entry outlasts its questions, so that a late one is recognised.
     askers: BTreeMap<(Arc<str>, u64), Asker>,
-    /// Its own; `None`: it has no permit.
+    /// That of this instance; `None`: it may not serve.
     tenure: Option<Tenure>,
 }
 
@@ -235,8 +239,8 @@ impl Vouched {
         (self.partition.clone(), Uuid::from_u64_pair(self.topic.0, self.topic.1))
     }
 
-    /// Follows a helper's mark, but only to what is wanted. Those records are older than the question, so a standby that loses them
-    /// before a late answer gets them again before it is in sync.
+    /// Confirms the records that the helper's mark covers, but only those that were asked for. So a late answer is safe: a standby that
+    /// has lost them since gets them again before it returns into sync.
     fn advance(&mut self, marks: &Marks, wanted: Wanted, waker: &Waker) {
         let of = self.id();
         let need = |number, is_write| Need { of: of.clone(), number, is_write };

@@ -12,7 +12,8 @@
 //!
 //! So answers must wait for a standby until the stored state no longer lists it. An instance *publishes* a decision by applying it to its own
 //! connections. A fleet publishes only what is stored. A single instance publishes first, and needs `Leaving`. If a leader dies before its
-//! decision is stored, the standby is still listed, and answers still wait for it. After a switch all standbys are out.
+//! decision is stored, the standby is still listed, and answers still wait for it. Only the leader gives the inputs.
+//! After a switch or a failover all standbys are out.
 //!
 //! A *generation* counts the decisions of a fleet, and a *term* is one stay of a chain on a cluster. The *scope* is a checksum of the settings
 //! that say which topics are synchronous. After a change of it the leader takes all standbys out, and they join again.
@@ -93,7 +94,7 @@ pub enum Input {
 pub enum Transition {
     /// Answers wait for the standby.
     Awaited,
-    /// It may take over.
+    /// An automatic failover may choose it.
     Joined,
     /// It no longer may.
     Left,
