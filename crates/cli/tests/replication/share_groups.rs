@@ -30,21 +30,67 @@ fn state(client: &Client) -> (i64, String) {
     (start.unwrap_or(-1), first(&settings, ["Results", "Configs"]).str("Value").into())
 }
 
+/// Their members outlast any test. The primary has five orders.
+fn clusters(test: &str) -> Option<[Cluster; 2]> {
+    let kafka = kafka_or_skip(test)?;
+    let clusters = ["primary", "secondary"].map(|name| {
+        let state = [("replication.factor", "1"), ("min.isr", "1"), ("num.partitions", "2")]
+            .map(|(key, value)| (format!("share.coordinator.state.topic.{key}"), value.into()));
+        let sessions =
+            ["", "max."].map(|part| (format!("group.share.{part}session.timeout.ms"), "3600000".into()));
+        let properties = state.into_iter().chain(sessions).collect();
+        Cluster::start(&kafka, ClusterSpec { properties, ..ClusterSpec::new(name, 1) }).expect("a cluster")
+    });
+    clusters[PRIMARY].create_topic(ORDERS.0, 1, 1, &[]).expect("a topic");
+    Client::new(clusters[PRIMARY].address(0)).write(ORDERS, "a b c d e");
+    Some(clusters)
+}
+
+fn set_start(client: &Client, group: &str, offset: i64) {
+    let partition = Struct::new().with("StartOffset", offset);
+    let topic = Struct::new().with("TopicName", ORDERS.0).with("Partitions", vec![partition]);
+    let request = Struct::new().with("GroupId", group).with("Topics", vec![topic]);
+    until_eq(
+        || (client.call((91, 0), &request).i16("ErrorCode"), start_offset(client, group)),
+        &(0, Some(offset)),
+    );
+}
+
+/// Returns the error code.
+fn join(client: &Client, group: &str) -> i16 {
+    let member = Struct::new().with("GroupId", group).with("MemberId", "AAAAAAAAAAAAAAAAAAAAAQ");
+    client.call((76, 1), &member.with("SubscribedTopicNames", vec![Value::from(ORDERS.0)])).i16("ErrorCode")
+}
+
+#[test]
+#[ignore = "needs Apache Kafka"]
+fn a_share_group_repeats_nothing_after_a_switch_and_a_switch_back() {
+    let Some(clusters) = clusters("a_share_group_repeats_nothing_after_a_switch_and_a_switch_back") else {
+        return;
+    };
+    let direct = clusters.each_ref().map(|cluster| Client::new(cluster.address(0)));
+    let world = World::on(&clusters.each_ref().map(|cluster| cluster.address(0))).start();
+    set_start(&world.client, GROUP, 1);
+    until_eq(|| start_offset(&direct[SECONDARY], GROUP), &Some(1));
+    direct[SECONDARY].until_read(ORDERS, "a b c d e");
+    set_start(&world.client, GROUP, 2);
+    until_eq(|| join(&world.client, GROUP), &0);
+
+    world.switch(SECONDARY);
+    let after_switch = start_offset(&direct[SECONDARY], GROUP);
+    set_start(&world.client, GROUP, 4);
+    world.switch(PRIMARY);
+
+    assert_eq!([after_switch, start_offset(&direct[PRIMARY], GROUP)], [Some(2), Some(4)]);
+}
+
 #[test]
 #[ignore = "needs Apache Kafka"]
 fn a_share_group_keeps_its_start_offset_and_its_settings_over_a_failover() {
     let test = "a_share_group_keeps_its_start_offset_and_its_settings_over_a_failover";
-    let Some(kafka) = kafka_or_skip(test) else { return };
-    let mut clusters = ["primary", "secondary"].map(|name| {
-        let properties = [("replication.factor", "1"), ("min.isr", "1"), ("num.partitions", "2")]
-            .map(|(key, value)| (format!("share.coordinator.state.topic.{key}"), value.into()));
-        Cluster::start(&kafka, ClusterSpec { properties: properties.into(), ..ClusterSpec::new(name, 1) })
-            .expect("a cluster")
-    });
-    clusters[PRIMARY].create_topic(ORDERS.0, 1, 1, &[]).expect("a topic");
+    let Some(mut clusters) = clusters(test) else { return };
     let direct = clusters.each_ref().map(|cluster| Client::new(cluster.address(0)));
     // The copy begins at offset 0, so its offsets are lower by 2.
-    direct[PRIMARY].write(ORDERS, "a b c d e");
     direct[PRIMARY].delete_before(ORDERS, 2);
     let world = World::on(&clusters.each_ref().map(|cluster| cluster.address(0))).start();
     let policy = Struct::new().with("Name", RESET).with("Value", "earliest");
@@ -66,10 +112,7 @@ fn a_share_group_keeps_its_start_offset_and_its_settings_over_a_failover() {
     world.client.call((91, 0), &start);
     until_eq(|| state(&direct[SECONDARY]), &(1, "earliest".to_owned()));
     // A new group begins at the end, and has finished nothing when further records come.
-    let join = Struct::new().with("GroupId", "idle").with("MemberId", "AAAAAAAAAAAAAAAAAAAAAQ");
-    let join = join.with("SubscribedTopicNames", vec![Value::from(ORDERS.0)]);
-    let join_again = || world.client.call((76, 1), &join).i16("ErrorCode");
-    until_eq(|| (join_again(), start_offset(&world.client, "idle")), &(0, Some(-1)));
+    until_eq(|| (join(&world.client, "idle"), start_offset(&world.client, "idle")), &(0, Some(-1)));
     world.client.write(ORDERS, "f");
     until_eq(|| start_offset(&direct[SECONDARY], "idle"), &Some(3));
     until_eq(|| direct[SECONDARY].read_from(ORDERS, 3), &"f".to_owned());

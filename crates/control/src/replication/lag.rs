@@ -3,6 +3,7 @@
 use super::{
     link::{Event, Link, Owner, Partition, RETRY},
     partition::Measured,
+    shares,
     topics::{Reach, Topics},
 };
 use pointsman_core::{
@@ -142,7 +143,8 @@ pub(super) async fn caught_up(
     }
     // The old cluster is asked for commits too, so this only matters if that is lost next.
     let mut commits = link.commits_copied.subscribe();
-    drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
+    let commits = async { drop(commits.wait_for(|at| *at >= Some(begun)).await) };
+    drop(timeout(FENCE_WAIT, async { tokio::join!(commits, shares::copy_now(&link)) }).await);
     Ok(())
 }
 

@@ -184,6 +184,10 @@ pub(super) struct Link {
     pub(super) commits_due: Notify,
     /// When the last round began that has left no group behind; `None`: not all have had a turn since the standby's return.
     pub(super) commits_copied: watch::Sender<Option<Now>>,
+    /// Wakes the copy of share groups.
+    pub(super) shares_due: Notify,
+    /// When its last round began that has missed no group.
+    pub(super) shares_copied: watch::Sender<Option<Now>>,
     /// The writes in flight. Once it is closed, no other begins.
     pub(super) writes: TaskTracker,
     pub(super) progress: watch::Sender<CopyProgress>,
@@ -214,6 +218,8 @@ impl Link {
             verdict_due: Notify::new(),
             cuts_due: Notify::new(),
             origins_due: Notify::new(),
+            shares_due: Notify::new(),
+            shares_copied: watch::Sender::default(),
             policies: Mutex::default(),
             restart_at: OnceLock::new(),
             source,

@@ -21,14 +21,13 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two comparisons of the settings.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
 /// After this time unchanged offsets are written again. The standby may have lost them.
 const RENEWAL: Duration = Duration::from_secs(30);
-/// A former active cluster lists the members until their sessions end. Its own start offsets are older, so they skip nothing.
 const NON_EMPTY_GROUP: i16 = 68;
 
 struct Follower {
@@ -40,6 +39,8 @@ struct Follower {
     renew_at: Now,
     /// For each group: where it has begun at the earliest in its unfinished partitions. A negative offset: the standby needs none.
     begun: BTreeMap<String, Starts>,
+    /// The groups whose stale members were removed from the standby. Any that it lists afterwards read it directly.
+    emptied: BTreeSet<String>,
     /// The active cluster's ends before the last round that has seen all groups.
     ends: LogOffsets,
     /// A request of this round has failed, and may succeed in the next.
@@ -59,6 +60,7 @@ pub(super) async fn run(link: Arc<Link>) {
         written: BTreeMap::new(),
         renew_at: Now::ZERO,
         begun: BTreeMap::new(),
+        emptied: BTreeSet::new(),
         ends: LogOffsets::default(),
         has_missed: false,
         settings: GroupSettings::new(),
@@ -70,9 +72,8 @@ pub(super) async fn run(link: Arc<Link>) {
     }
     follower.ends = link.source.cluster.ends.all();
     loop {
-        sleep(INTERVAL).await;
-        let has_groups = link.source.cluster.topology.load().topics.contains_key(SHARE_LOG);
-        let (is_own, ends) = (has_groups && link.view().share.has_commits(), link.source.cluster.ends.all());
+        _ = timeout(INTERVAL, link.shares_due.notified()).await;
+        let (begun, is_own, ends) = (link.now(), has_own_groups(&link), link.source.cluster.ends.all());
         follower.has_missed = is_own && !link.is_up();
         if is_own && link.is_up() {
             Box::pin(follower.round()).await;
@@ -81,8 +82,23 @@ pub(super) async fn run(link: Arc<Link>) {
         }
         if !follower.has_missed {
             follower.ends = ends;
+            link.shares_copied.send_replace(Some(begun));
         }
     }
+}
+
+/// For a planned switch whose records are copied: ends when the standby has the present start offsets.
+pub(super) async fn copy_now(link: &Link) {
+    if has_own_groups(link) {
+        let (asked, mut copied) = (link.now(), link.shares_copied.subscribe());
+        link.shares_due.notify_one();
+        drop(copied.wait_for(|begun| *begun >= Some(asked)).await);
+    }
+}
+
+/// Whether there are share groups, and this instance copies them.
+fn has_own_groups(link: &Link) -> bool {
+    link.source.cluster.topology.load().topics.contains_key(SHARE_LOG) && link.view().share.has_commits()
 }
 
 impl Follower {
@@ -129,6 +145,7 @@ impl Follower {
             return Ok(());
         }
         self.begun.remove(group);
+        self.emptied.remove(group);
         if self.written.contains_key(group) { self.delete(group, None).await } else { Ok(()) }
     }
 
@@ -202,18 +219,41 @@ impl Follower {
         if changed.is_empty() {
             return Ok(());
         }
+        let is_written = self.set_starts(group, &changed).await?
+            || (self.remove_stale_members(group).await? && self.set_starts(group, &changed).await?);
+        if is_written {
+            self.written.entry(group.into()).or_default().extend(changed);
+        }
+        Ok(())
+    }
+
+    /// Returns false if the group has members on the standby. Its own start offsets stay then.
+    async fn set_starts(&mut self, group: &str, starts: &Starts) -> Result<bool, Fault> {
         let (side, mut coordinator) = self.target.of(group).await?;
         let _writing = self.link.begin_write().await;
         let written = side.ask(async {
-            match coordinator.set_share_starts(group, &changed).await {
+            match coordinator.set_share_starts(group, starts).await {
                 Err(CallError::Code { code: NON_EMPTY_GROUP, .. }) => Ok(false),
                 outcome => outcome.map(|()| true),
             }
         });
-        if written.await? {
-            self.written.entry(group.into()).or_default().extend(changed);
+        written.await
+    }
+
+    /// A former active cluster lists them until their sessions end. Returns whether they were removed now.
+    async fn remove_stale_members(&mut self, group: &str) -> Result<bool, Fault> {
+        let (view, standby) = (self.link.view(), self.link.target.id);
+        let was_active = view.left_ms.iter().any(|(cluster, _)| *cluster == standby);
+        if !was_active || !view.exclusive.contains(&standby) || self.emptied.contains(group) {
+            return Ok(false);
         }
-        Ok(())
+        let (side, mut coordinator) = self.target.of(group).await?;
+        let members = side.ask(coordinator.share_members(group)).await?;
+        let _writing = self.link.begin_write().await;
+        side.ask(coordinator.remove_share_members(group, &members)).await?;
+        let (cluster, members) = (&*side.cluster.name, members.len());
+        tracing::info!(cluster, ?group, members, "members are removed from a standby");
+        Ok(self.emptied.insert(group.into()))
     }
 
     /// One that the standby refuses holds back no other. A setting is removed there only if this task has seen it go.

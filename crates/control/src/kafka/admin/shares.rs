@@ -4,7 +4,7 @@ use super::{ANY, Admin, Layout, check, strings};
 use crate::kafka::CallError;
 use pointsman_core::{
     TopicPartition,
-    support::error::{GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND},
+    support::error::{GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND, UNKNOWN_MEMBER_ID},
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::collections::BTreeMap;
@@ -53,6 +53,31 @@ impl Admin<'_> {
             self.call(ApiKey::DESCRIBE_CONFIGS, ANY, Struct::new().with("Resources", vec![asked])).await?;
         let mut settings = answer.structs("Results").flat_map(|group| group.structs("Configs"));
         Ok(settings.any(|setting| setting.str("Value") == "latest"))
+    }
+
+    /// Their ids.
+    pub(crate) async fn share_members(&mut self, group: &str) -> Result<Vec<String>, CallError> {
+        let request = Struct::new().with("GroupIds", strings(&[group]));
+        let answer = self.call(ApiKey::SHARE_GROUP_DESCRIBE, 1..=1, request).await?;
+        let members = answer.structs("Groups").flat_map(|group| group.structs("Members"));
+        Ok(members.map(|member| member.str("MemberId").into()).collect())
+    }
+
+    /// Leaves the group in their names.
+    pub(crate) async fn remove_share_members(
+        &mut self,
+        group: &str,
+        members: &[String],
+    ) -> Result<(), CallError> {
+        for member in members {
+            let leave =
+                Struct::new().with("GroupId", group).with("MemberId", &**member).with("MemberEpoch", -1);
+            match self.call(ApiKey::SHARE_GROUP_HEARTBEAT, 1..=1, leave).await {
+                Ok(_) | Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// It creates the group. A coordinator accepts it only while that has no members.
