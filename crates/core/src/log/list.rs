@@ -30,14 +30,14 @@ impl Log {
     }
 
     /// The start that clients see, if the first record has this number. The gap of a failover belongs to the log, as long as no record behind
-    /// it is deleted. An engine that has stored the former end would report a loss otherwise.
-    pub fn shown_start(&self, first: i64) -> i64 {
+    /// it is deleted. An engine that has stored the former end would report a loss otherwise. `start`: as for [`Self::earliest`].
+    pub fn shown_start(&self, first: i64, start: impl Fn(ClusterId) -> i64) -> i64 {
         let at = self.spans().iter().position(|span| span.first == first);
         let Some(at) = at.filter(|_| self.is_replicated() && follows_failover(first)) else { return first };
         match at.checked_sub(1).map(|before| &self.spans()[before]) {
             Some(before) => before.number(before.end),
-            // The offsets that its cluster has deleted are all that is left of the former numbers.
-            None => self.spans()[at].real.min(first),
+            // The offsets that its cluster has deleted are all that is left of the former numbers. It can have hidden records behind them.
+            None => self.spans()[at].real.min(start(self.spans()[at].cluster)).min(first),
         }
     }
 

@@ -271,3 +271,13 @@ fn a_copy_adds_the_spans_that_only_its_cluster_knows() {
     });
     assert_eq!(doubt.merged(&log, B, 75).to_string(), "0:0:0:200;201:1:70:75;9000000:0:200:");
 }
+
+#[test]
+fn the_start_moves_over_hidden_late_records_only_when_they_are_deleted() {
+    // A had three uncopied records when B took over. They were delivered, and clients are back on A.
+    let log: Log = "3250000:0:3:|1/1//3250000:1:0:".parse().expect("a log");
+
+    let starts = [0, 2, 3].map(|start| log.shown_start(log.earliest(|_| start), |_| start));
+
+    assert_eq!(starts, [0, 2, 3]);
+}

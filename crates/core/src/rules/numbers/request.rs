@@ -256,7 +256,7 @@ impl Asker<'_> {
                 let first = one_log.earliest(log, topic, partition);
                 // Where the open span begins its cluster knows best.
                 if first < log.open().first {
-                    Asked::Known(log.shown_start(first))
+                    Asked::Known(log.shown_start(first, |cluster| one_log.start(cluster, topic, partition)))
                 } else {
                     Asked::Time(EARLIEST)
                 }

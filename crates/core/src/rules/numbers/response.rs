@@ -271,7 +271,9 @@ impl Numbers {
                 let builds_table = *time >= 0 && one_log.topics.is_table(topic);
                 if builds_table { log.including_lost(found, &one_log.clusters) } else { found }
             }
-            (ApiKey::LIST_OFFSETS, Some(Asked::Time(EARLIEST))) => log.shown_start(log.open().number(offset)),
+            (ApiKey::LIST_OFFSETS, Some(Asked::Time(EARLIEST))) => {
+                log.shown_start(log.open().number(offset), |_| offset)
+            }
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(_))) => log.open().number(offset),
             (ApiKey::DELETE_RECORDS, Some(Asked::Before(before))) => {
                 log.first_on(cluster, offset).or(*before).unwrap_or(i64::MAX)
