@@ -100,6 +100,11 @@ fn a_majority_serves_although_its_instances_lack_links() {
     }
 }
 
+#[test]
+fn the_copy_goes_on_to_a_cluster_that_is_replaced_amid_a_failover() {
+    simulate("--case cluster-is-replaced-amid-a-failover --seed 1");
+}
+
 /// Checks the reads of `orders` in a debug log. The judge lets a late record have a second offset, and this does not.
 /// A group may read one offset again: its members' sessions end while the clients are cut off.
 fn assert_one_offset_for_each_record(text: &str) {

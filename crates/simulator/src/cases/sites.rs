@@ -116,6 +116,21 @@ const PEERS_PART_BEFORE_A_FAILOVER: Written = &[
     cut(&[Instance(A), Instance(B), Instance(C)], &[Cluster(A)], 20),
     HEAL,
 ];
+/// No instance reaches a cluster, and the active one is destroyed. An empty one replaces it before the failover has made its logs.
+const REPLACED_AMID_A_FAILOVER: Written = &[
+    (
+        Change::Cut(Cut {
+            failure: Failure::Reset,
+            ..Cut::between(
+                Nodes::of(&[Cluster(A), Instance(B), Cluster(B), Instance(C)]),
+                Nodes::of(&[Instance(A), Etcd(A), Cluster(A), Etcd(B), Cluster(B), Etcd(C)]),
+            )
+        }),
+        Duration::from_secs(10),
+    ),
+    (Change::Destroy, Duration::from_secs(5)),
+    HEAL,
+];
 
 pub(super) const ALL: &[Case] = &[
     case(
@@ -222,6 +237,7 @@ pub(super) const ALL: &[Case] = &[
         &[scene(CLIENTS_MISS_A_TERM)],
     ),
     case("failover-is-never-completed", transacting, &[scene(STANDBY_IS_TOO_SLOW)]),
+    case("cluster-is-replaced-amid-a-failover", transacting, &[scene(REPLACED_AMID_A_FAILOVER)]),
     case("all-instances-lose-etcd", transacting, &[scene(written::ALL_LOSE_ETCD)]),
 ];
 

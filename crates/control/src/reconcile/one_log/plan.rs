@@ -4,6 +4,7 @@ use super::super::{chain::Chain, cluster::ClusterMonitor};
 use crate::{clock::Clock, reconcile::chain_logs::ChainLogs};
 use pointsman_core::{
     cluster::health::Standing,
+    failover::moves::Kind,
     log::{ChainSwitch, ClusterId, Clusters, Holding, Log, Topics},
 };
 use std::{
@@ -51,6 +52,8 @@ impl Plan {
         let (mut after, mut returned) = (before.clone(), Vec::new());
         after.home = to;
         let mut known = Topics::clone(&logs.topics);
+        // A cluster that was lost can have been replaced by an empty one. What it lacks then was not deleted.
+        let is_planned = logs.moving.is_some_and(|moving| moving.kind() == Kind::Switch);
         for cluster in clusters {
             let Some(id) = logs.id(&cluster.config.name) else { continue };
             let (offsets, is_back) = (&cluster.shared.ends, is_replicated || !before.is_live(id));
@@ -61,6 +64,7 @@ impl Plan {
             }
             if id == before.home
                 && id != to
+                && is_planned
                 && logs.copiers.views.is_some()
                 && cluster.health.verdict().quorum()
             {
