@@ -204,7 +204,9 @@ impl Client {
         self.has_aborted =
             commits.map_or_else(|| self.rng.chance(25) && !self.has_aborted, |commits| !commits);
         if self.has_aborted {
-            return self.call(END_TXN, &end.with("Committed", false)).await.map(|_| producer);
+            self.call(END_TXN, &end.with("Committed", false)).await?;
+            self.notes.writer(|writer| writer.chosen_aborts.push(sys::now()));
+            return Ok(producer);
         }
         self.set_outcome(Outcome::Unknown);
         let commit = end.with("Committed", true);

@@ -45,7 +45,9 @@ impl Stage {
         };
         let only_delivered = &written(|header| Run::is_of_copier(header.producer_id))
             - &written(|header| Run::of(header).is_some());
-        let all = self.clusters.values().flat_map(|cluster| ids(cluster, &name));
+        // On sites a cluster can be cut off for long with the open original of a replayed transaction, which is no copy either.
+        let held = if self.setup.sites.is_some() { committed_ids } else { ids };
+        let all = self.clusters.values().flat_map(|cluster| held(cluster, &name));
         all.filter(|id| !seen.insert(id.clone()) && !only_delivered.contains(id)).collect()
     }
 

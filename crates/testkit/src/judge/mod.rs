@@ -129,6 +129,8 @@ pub struct Writer {
     pub is_direct: bool,
     /// Its records, in the order in which it sent them.
     pub writes: Vec<Write>,
+    /// When it got the answers to aborts that its application chose, of transactions whose batches were all acknowledged.
+    pub chosen_aborts: Vec<Duration>,
     /// It counts as dead without an acknowledgement at this time or later.
     pub alive_at: Duration,
     /// Whether it may end without any acknowledgement.

@@ -103,8 +103,9 @@ impl Rules<'_> {
     fn check_writer(&self, writer: &Writer, verdict: &mut Verdict) {
         let Some(site) = writer.site else { return };
         let first = writer.writes.first().map(|write| write.sent);
-        let progress =
-            writer.writes.iter().filter_map(Write::acknowledged).chain(first).chain([writer.alive_at]);
+        let answers =
+            writer.writes.iter().filter_map(Write::acknowledged).chain(writer.chosen_aborts.clone());
+        let progress = answers.chain(first).chain([writer.alive_at]);
         for wait in self.unserved(progress.filter(|at| Some(*at) >= first).collect(), site, Duration::ZERO) {
             verdict.add(Kind::Unserved, || format!("no acknowledgement in {site:?} at {wait:.1?}"));
         }

@@ -91,6 +91,17 @@ fn a_majority_with_a_standby_in_sync_serves_after_20_s_and_an_isolated_site_may_
 }
 
 #[test]
+fn an_answered_abort_shows_service_only_for_its_own_time() {
+    let mut day = day(Mode::Synchronous, isolated(A));
+    for (site, until) in [(B, CUT_AT + 25), (C, CUT_AT + 27)] {
+        silence(&mut day, site, until);
+        day.topics[0].writers[usize::from(site.number())].chosen_aborts.push(seconds(CUT_AT + 22));
+    }
+
+    assert_eq!(with(&day, Kind::Unserved), ["C"]);
+}
+
+#[test]
 fn a_standby_that_nobody_reached_need_not_take_over_unless_it_is_asynchronous() {
     for (mode, unserved) in [(Mode::Synchronous, 0), (Mode::Asynchronous, 1)] {
         let mut day = day(mode, isolated(B));
