@@ -115,6 +115,14 @@ impl RecentBatches {
         later.count() >= COPY_WINDOW || known().any(|(known_epoch, _)| known_epoch > epoch)
     }
 
+    /// The number behind the first known batch that follows the one with this epoch and first sequence.
+    pub(crate) fn end_of_later(&self, source: &BatchSource, (epoch, sequence): (i16, i32)) -> Option<i64> {
+        let table = lock(&self.table);
+        let entry = table.new.get(source).or_else(|| table.old.get(source))?;
+        let is_later = |(_, known): &&CopiedBatch| known.0 == epoch && precedes(sequence, known.1);
+        entry.batches.iter().find(is_later).map(|(number, (.., count))| number + i64::from(*count))
+    }
+
     /// The origins of the batches that this instance has noted in a term for some partitions.
     pub fn origins(&self, term: u32, is_wanted: &dyn Fn(&TopicPartition) -> bool) -> Origins {
         let (table, mut origins) = (lock(&self.table), Origins::new(term));

@@ -20,9 +20,12 @@ use pointsman_wire::BatchHeader;
 use smallvec::SmallVec;
 use std::num::NonZero;
 
+/// The offset of a write whose place is not known. Clients take it as from a broker.
+const NO_OFFSET: i64 = -1;
+
 /// What the former term knows of a batch.
 enum Earlier {
-    /// The log has it at this number.
+    /// The log has had it at this number, or at [`NO_OFFSET`].
     Written(i64),
     /// Its producer had gone on, so the network has delayed it. The new cluster knows nothing of that producer, and would take it.
     Superseded,
@@ -135,11 +138,19 @@ impl Session {
         if let Some(number) = copy.or_else(|| find(RecentBatches::late(term))) {
             return Some(Earlier::Written(number));
         }
-        let source = (term, upstream, partition.clone());
         // Sequences wrap, so after 2³⁰ further records those of a healthy producer would look older.
-        let is_delayed =
-            recent.expects_resends(now) && recent.is_superseded(&source, (batch.epoch, batch.sequence));
-        is_delayed.then_some(Earlier::Superseded)
+        if !recent.expects_resends(now) {
+            return None;
+        }
+        let (source, own) = ((term, upstream, partition.clone()), (batch.epoch, batch.sequence));
+        if recent.is_superseded(&source, own) {
+            return Some(Earlier::Superseded);
+        }
+        // A broker takes a producer's batches in order. So it has had this one too, and has compacted or deleted it before it was copied.
+        let later = recent.end_of_later(&source, own).filter(|end| self.has_kept(partition, *end));
+        let later =
+            later.or_else(|| recent.end_of_later(&(RecentBatches::late(term), upstream, source.2), own));
+        later.map(|_| Earlier::Written(NO_OFFSET))
     }
 }
 

@@ -65,6 +65,22 @@ fn a_batch_without_an_origin_is_written_afterwards() {
 }
 
 #[test]
+fn a_batch_before_a_copied_one_was_compacted_and_is_not_written_again() {
+    for (later, expected) in [(40, (vec![(0, -1)], 0)), (300, (vec![], 1))] {
+        let (mut rig, recent) = switched(COPIED);
+        read(&mut rig, &recent, &[later]);
+
+        rig.ask(PRODUCE, 9, &produce(ONE, -1, Some((PRODUCER, 0, 30))));
+
+        let replies = rig.replies();
+        let topics = replies.iter().flat_map(|reply| reply.body.structs("Responses"));
+        let partitions = topics.flat_map(|topic| topic.structs("PartitionResponses"));
+        let answers = partitions.map(|answer| (answer.i16("ErrorCode"), answer.int("BaseOffset")));
+        assert_eq!((Vec::from_iter(answers), rig.sent().len()), expected, "the copy ends at 200");
+    }
+}
+
+#[test]
 fn a_batch_that_its_producer_has_left_behind_is_refused() {
     let (mut rig, recent) = switched(COPIED);
     read(&mut rig, &recent, &[30, 40, 50, 60, 70]);
