@@ -86,6 +86,8 @@ pub const SYNC_SHARED_PRODUCERS: usize = 2_000;
 pub const ORIGINS_RECORD: usize = 512 << 10;
 /// After a switch an instance reads about so many of their newest bytes from each broker: up to 40,000 batches.
 pub const ORIGINS_READ: usize = 1 << 20;
+/// A producer's earlier batches are forgotten after such a pause, as the topic of origins does. Brokers remember them for a day by default.
+pub const ORIGINS_KEPT: Duration = Duration::from_hours(1);
 /// After a failover that was never completed it reads up to so many of the last records of each log.
 pub const ORIGINS_RESUMED: i64 = 10_000;
 /// How long resent batches wait for that. Afterwards they can be written twice.

@@ -5,7 +5,9 @@ use super::marks::lock;
 use crate::{
     Now, TopicPartition,
     fleet::facts::{BatchSource, CopiedBatch, Fact},
-    limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
+    limits::{
+        COPY_WINDOW, ORIGINS_KEPT, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS,
+    },
     log::{
         ClusterId, Span,
         copy::{Fetched, Origin, Origins},
@@ -59,6 +61,10 @@ impl RecentBatches {
         let (batches, mut table) = (fetched.idempotent_batches(span), lock(&self.table));
         for (producer, batch) in batches {
             let entry = table.entry((term, producer, partition.clone()));
+            if entry.copied_at.is_some_and(|at| now > at + ORIGINS_KEPT) {
+                // The broker may have forgotten this producer since, and then takes any sequence.
+                entry.batches.clear();
+            }
             entry.add(batch);
             entry.copied_at = Some(now);
         }
@@ -115,12 +121,20 @@ impl RecentBatches {
         later.count() >= COPY_WINDOW || known().any(|(known_epoch, _)| known_epoch > epoch)
     }
 
-    /// The number behind the first known batch that follows the one with this epoch and first sequence.
-    pub(crate) fn end_of_later(&self, source: &BatchSource, (epoch, sequence): (i16, i32)) -> Option<i64> {
+    /// Whether a cluster has taken this batch, although no copy has it: it lies between two known ones, and their numbers leave room for it.
+    /// A broker that knows a producer takes its batches only in order. Returns the number behind the later one.
+    pub(crate) fn enclosing_end(&self, source: &BatchSource, (epoch, sequence): (i16, i32)) -> Option<i64> {
         let table = lock(&self.table);
         let entry = table.new.get(source).or_else(|| table.old.get(source))?;
-        let is_later = |(_, known): &&CopiedBatch| known.0 == epoch && precedes(sequence, known.1);
-        entry.batches.iter().find(is_later).map(|(number, (.., count))| number + i64::from(*count))
+        entry.batches.iter().zip(entry.batches.iter().skip(1)).find_map(|(earlier, later)| {
+            let (&(number, (before, first, count)), &(next, (after, next_first, next_count))) =
+                (earlier, later);
+            let is_between = [before, after] == [epoch; 2]
+                && !precedes(sequence, first.wrapping_add(count) & i32::MAX)
+                && precedes(sequence, next_first);
+            let has_room = next - number >= i64::from(next_first.wrapping_sub(first) & i32::MAX);
+            (is_between && has_room).then_some(next + i64::from(next_count))
+        })
     }
 
     /// The origins of the batches that this instance has noted in a term for some partitions.

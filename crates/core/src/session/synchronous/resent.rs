@@ -146,11 +146,10 @@ impl Session {
         if recent.is_superseded(&source, own) {
             return Some(Earlier::Superseded);
         }
-        // A broker takes a producer's batches in order. So it has had this one too, and has compacted or deleted it before it was copied.
-        let later = recent.end_of_later(&source, own).filter(|end| self.has_kept(partition, *end));
-        let later =
-            later.or_else(|| recent.end_of_later(&(RecentBatches::late(term), upstream, source.2), own));
-        later.map(|_| Earlier::Written(NO_OFFSET))
+        // Compaction has removed it before it was copied. Written again, it would replace the newer values of its keys.
+        let is_table = cx.chain.one_log.as_ref().is_some_and(|logs| logs.topics.is_table(&partition.0));
+        let end = recent.enclosing_end(&source, own).filter(|_| is_table)?;
+        self.has_kept(partition, end).then_some(Earlier::Written(NO_OFFSET))
     }
 }
 

@@ -64,20 +64,41 @@ fn a_batch_without_an_origin_is_written_afterwards() {
     assert_eq!(rig.sent_one().key, PRODUCE);
 }
 
-#[test]
-fn a_batch_before_a_copied_one_was_compacted_and_is_not_written_again() {
-    for (later, expected) in [(40, (vec![(0, -1)], 0)), (300, (vec![], 1))] {
-        let (mut rig, recent) = switched(COPIED);
-        read(&mut rig, &recent, &[later]);
+/// Whether the batch with sequence 30 succeeds without being written, if the origins have these numbers and sequences.
+fn counts_as_compacted(is_table: bool, known: &[(i64, i32)]) -> bool {
+    let (mut rig, recent) = switched(COPIED);
+    change(&mut rig, |one_log| Arc::make_mut(&mut one_log.topics).set_table(&"orders".into(), is_table));
+    let origin = |(number, sequence): &(i64, i32)| Origin {
+        partition: ("orders".into(), 0),
+        producer: PRODUCER,
+        batch: (*number, (0, *sequence, 10)),
+    };
+    recent.learn_origins(0, known.iter().map(origin).collect(), rig.now);
+    recent.note_read(0);
 
-        rig.ask(PRODUCE, 9, &produce(ONE, -1, Some((PRODUCER, 0, 30))));
+    rig.ask(PRODUCE, 9, &produce(ONE, -1, Some((PRODUCER, 0, 30))));
 
-        let replies = rig.replies();
-        let topics = replies.iter().flat_map(|reply| reply.body.structs("Responses"));
-        let partitions = topics.flat_map(|topic| topic.structs("PartitionResponses"));
+    let is_withheld = rig.sent().is_empty();
+    if is_withheld {
+        let reply = rig.reply();
+        let partitions = reply.structs("Responses").flat_map(|topic| topic.structs("PartitionResponses"));
         let answers = partitions.map(|answer| (answer.i16("ErrorCode"), answer.int("BaseOffset")));
-        assert_eq!((Vec::from_iter(answers), rig.sent().len()), expected, "the copy ends at 200");
+        assert_eq!(Vec::from_iter(answers), [(0, -1)]);
     }
+    is_withheld
+}
+
+#[test]
+fn a_batch_between_two_copied_ones_of_a_table_was_compacted_and_is_not_written_again() {
+    assert!(counts_as_compacted(true, &[(120, 20), (140, 40)]));
+}
+
+#[test]
+fn a_batch_that_the_former_cluster_may_never_have_taken_is_written() {
+    assert!(!counts_as_compacted(false, &[(120, 20), (140, 40)]), "nothing compacts it");
+    assert!(!counts_as_compacted(true, &[(140, 40)]), "a broker takes any first sequence");
+    assert!(!counts_as_compacted(true, &[(120, 20), (130, 40)]), "no offsets are free");
+    assert!(!counts_as_compacted(true, &[(190, 20), (210, 40)]), "the copy ends at 200");
 }
 
 #[test]
