@@ -476,6 +476,26 @@ fn that_commit_gets_its_answer_after_a_further_switch_too() {
 }
 
 #[test]
+fn a_zombie_does_not_get_the_answer_of_its_successor_on_another_cluster() {
+    let mut rig = rig();
+    let zombie = init(&mut rig, 5, 3);
+    rig.switch();
+    rig.ask(ADD_PARTITIONS, 3, &add_partitions(zombie));
+    rig.reply();
+    renew(&mut rig, 70, 4);
+    rig.switch_back();
+    let successor = init(&mut rig, 6, 4);
+    rig.ask(END_TXN, 5, &of(successor).with("Committed", true));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &given(6, 5));
+    rig.reply();
+
+    rig.ask(END_TXN, 5, &of(zombie).with("Committed", true));
+
+    assert_eq!(rig.reply().i16("ErrorCode"), 90);
+}
+
+#[test]
 fn no_other_request_uses_a_renewal_that_has_ended() {
     let (mut rig, producer) = with_a_lost_answer(Vec::new());
 

@@ -62,6 +62,8 @@ impl Table {
     pub(super) fn succeeding(&self, producer: Identity) -> Option<Identity> {
         let former = self.former.of(producer)?;
         let id = former.successor.filter(|id| *id != producer.id)?;
+        // On another cluster a new producer can have had the same epoch.
+        self.producers.get(&id)?.committed.filter(|(term, _)| *term == former.term)?;
         Some(Identity { id, epoch: former.renewed.here.epoch })
     }
 }
