@@ -420,7 +420,7 @@ impl Link {
         };
         let is_taken = partition.custody.is_taken() || partition.custody.remark().is_taken;
         let duty = match view.share.leads {
-            true if is_own || is_taken || partition.memory.needs_audit || !is_steady() => Duty::Copy,
+            true if is_own || is_taken || partition.memory.is_in_doubt() || !is_steady() => Duty::Copy,
             false if is_own && is_steady() => {
                 partition.custody.duty_of_follower(partition.own_need().is_some())
             }

@@ -318,6 +318,8 @@ impl Partition {
 
     fn leave(&mut self) {
         self.custody.note_left();
+        // Its next copier meets the same hole.
+        self.memory.finding = Finding::None;
         (self.owner, self.cursor, self.fault, self.alarm) = (Owner::Peer, None, None, None);
     }
 
