@@ -20,8 +20,8 @@
 //! | --- | --- | --- | --- |
 //! | before the fence | the old active cluster | use that | decides again, by what the probes of all instances say |
 //! | in the fence, which ends with the choice of a target | the fence: no active cluster | wait | waits until all instances have confirmed the fence or lost their lease. It chooses a target, and measures |
-//! | while it measures or stores | the target, with the old logs | wait | measures for that target. Its logs may differ from its predecessor's, but no client has seen those |
-//! | after that | the target with the new logs, which one transaction writes | go on, on each instance that has read them | copies the state to the clusters |
+//! | while it measures, or before its write to etcd | the target, with the old logs | wait | measures for that target. Its logs may differ from its predecessor's, but no client has seen those |
+//! | after that write | the target with the new logs, which one transaction writes | go on, on each instance that has read them | copies the state to the clusters |
 
 use crate::{
     Now,
@@ -47,7 +47,7 @@ pub enum Kind {
     Switch,
     /// They leave a lost cluster, without waiting for its answers.
     Failover,
-    /// They stay on their cluster, and the logs take in records of another one, for example of a cluster that has returned.
+    /// They stay on their cluster, and the logs get further spans for records on another one, such as those that a returned cluster has kept.
     InPlace,
     /// Some topics go to another chain. An evacuation is a series of these.
     Migration,

@@ -102,7 +102,7 @@ impl Custody {
         let is_asked = leads && is_up && (self.remark.is_troubled || is_announced);
         let taken = match self.taken {
             Taken::No if is_asked => Taken::Pending,
-            // The follower cannot take it back yet, has no copier, or would only meet the same fault.
+            // The follower still reports the trouble, a fence has stopped its copier, or it would only meet the same fault.
             taken if is_asked || is_fenced || needs_operator => taken,
             // The leader keeps it until it has tried the copy itself. If only the leader is stuck, the follower gets it back.
             Taken::Pending if is_up && !self.is_stuck => Taken::Pending,

@@ -97,7 +97,7 @@ struct Asker {
     heard: Now,
     /// The jobs of that question, until the next poll begins them. A further question may still withdraw them.
     listed: Option<Vec<(u64, Job)>>,
-    /// Each with what the asker knows or has been told.
+    /// For each partition: how far the asker knows it to be copied, and how far it wants it.
     needs: Vec<(Vouched, Wanted)>,
     /// Each with whether its end has been told since that question.
     errands: BTreeMap<u64, (Arc<Errand>, bool)>,
@@ -239,12 +239,13 @@ impl Vouched {
         (self.partition.clone(), Uuid::from_u64_pair(self.topic.0, self.topic.1))
     }
 
-    /// Confirms the records that the helper's mark covers, but only those that were asked for. So a late answer is safe: a standby that
-    /// has lost them since gets them again before it returns into sync.
+    /// Confirms the records that the helper's mark covers, but only those that were asked for. Those existed before the question. If
+    /// the standby loses them, it leaves, and gets them again before it returns. It could lack newer ones when a late answer arrives.
     fn advance(&mut self, marks: &Marks, wanted: Wanted, waker: &Waker) {
         let of = self.id();
         let need = |number, is_write| Need { of: of.clone(), number, is_write };
         marks.note_epoch(&of, self.epoch);
+        // Asking notes the needs, so that the helper's copier works on them.
         if wanted.written > self.number {
             marks.meets(&need(wanted.written, true), None);
         }
