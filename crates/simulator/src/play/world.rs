@@ -59,7 +59,7 @@ struct Target {
 }
 
 /// A way to send a request through Pointsman.
-type Ask = fn(&mut Play, Request) -> Result<(), String>;
+type Ask = fn(&mut Play, &Request) -> Result<(), String>;
 
 impl Play {
     /// Returns when Pointsman has had the time to notice the change.
@@ -223,7 +223,7 @@ impl Play {
         let before = reads.get(reads.len() / 2).ok_or("no record was read")?.offset;
         let deleted = reads.into_iter().filter(|read| read.offset < before).map(|read| read.id);
         self.custody(&self.orders, |custody| custody.release(sys::now(), deleted));
-        ask(self, Request::delete_records(&self.orders.name, before.cast_signed()))?;
+        ask(self, &Request::delete_records(&self.orders.name, before.cast_signed()))?;
         self.custody(&self.orders, |custody| custody.note_deletion(sys::now(), 0, before));
         Ok(())
     }
@@ -260,7 +260,7 @@ impl Play {
             self.stage.ask(&servers, &Request::produce(&name, Record::now(None, Some("former".into()))))?;
         }
         self.stage.machine.run_for(COPIED_WITHIN);
-        ask(self, Request::delete_topic(&name))?;
+        ask(self, &Request::delete_topic(&name))?;
         self.stage.ask(&servers, &Request::create_topic(&name, PARTITIONS))?;
         let topic = self.applications.add_topic(&name, PARTITIONS, false);
         observer::restart(&mut self.stage, &self.applications);
@@ -269,15 +269,15 @@ impl Play {
         Ok(())
     }
 
-    fn ask_pointsman(&mut self, request: Request) -> Result<(), String> {
-        self.stage.ask(&self.stage.setup.bootstrap(), &request)
+    fn ask_pointsman(&mut self, request: &Request) -> Result<(), String> {
+        self.stage.ask(&self.stage.setup.bootstrap(), request)
     }
 
     /// The answer may be a time-out.
-    fn ask_without_leader(&mut self, request: Request) -> Result<(), String> {
+    fn ask_without_leader(&mut self, request: &Request) -> Result<(), String> {
         let (leader, mut followers) = (self.stage.leader()?, self.stage.setup.bootstrap());
         followers.remove(leader);
-        let _answer = self.stage.machine.spawn(TOOL, request.send(followers, TOOL));
+        let _answer = self.stage.machine.spawn(TOOL, request.clone().send(followers, TOOL));
         let crash = Fault::Crash { instance: leader, down: LEADER_DOWN };
         self.strike(&Step { fault: Some((Duration::ZERO, crash)), ..Step::of(plan::Event::Quiet) })?;
         self.stage.await_ready()
