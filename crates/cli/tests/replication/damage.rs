@@ -71,8 +71,8 @@ fn a_key_that_is_deleted_during_a_long_first_copy_does_not_return() {
     assert_eq!(world.client.read(TABLE), "t=0 k=1 last=2");
 }
 
-#[test]
-fn a_table_is_copied_anew_if_tombstones_may_have_expired_while_pointsman_was_down() {
+/// What clients read on the standby. Its copy of a table has ended with an old record, and these were written and compacted while Pointsman was down.
+fn after_uncopied_compaction(words: [&str; 3]) -> String {
     let mut world = World::new(2).start();
     world.client.create(TABLE.0, 1, COMPACTED);
     let mut old = Record::now(Some(Bytes::from("k")), Some(Bytes::from("1")));
@@ -81,13 +81,22 @@ fn a_table_is_copied_anew_if_tombstones_may_have_expired_while_pointsman_was_dow
     world.direct[SECONDARY].until_read(TABLE, "k=1");
 
     world.restart(|world| {
-        for word in ["k=2", "k=3", "last=4"] {
+        for word in words {
             world.direct[PRIMARY].write(TABLE, word);
         }
-        world.clusters[PRIMARY].compact(TABLE.0);
+        world.clusters[PRIMARY].compact_before(TABLE.0, i64::MAX);
     });
-    until_eq(|| world.direct[SECONDARY].read(TABLE).ends_with("last=4"), &true);
+    until_eq(|| world.direct[SECONDARY].read(TABLE).ends_with(words[2]), &true);
     world.switch(SECONDARY);
+    world.client.numbered(TABLE)
+}
 
-    assert_eq!(world.client.numbered(TABLE), "2:k=3 3:last=4");
+#[test]
+fn a_table_is_copied_anew_if_a_tombstone_has_expired_while_pointsman_was_down() {
+    assert_eq!(after_uncopied_compaction(["k=", "other=3", "last=4"]), "2:other=3 3:last=4");
+}
+
+#[test]
+fn a_table_keeps_its_copy_if_only_values_were_compacted_meanwhile() {
+    assert_eq!(after_uncopied_compaction(["k=2", "k=3", "last=4"]), "0:k=1 2:k=3 3:last=4");
 }
