@@ -255,6 +255,6 @@ impl Play {
 
 /// Whether no later record or event can take such a finding back.
 fn is_final(kind: Kind) -> bool {
-    use Kind::{CopyStalled, Dead, Duplicate, NeedlessFailover, Unannounced, Unprotected, Unserved};
-    matches!(kind, Unserved | CopyStalled | Unprotected | NeedlessFailover | Unannounced | Duplicate | Dead)
+    use Kind::{CopyStalled, Duplicate, NeedlessFailover, Unannounced, Unprotected, Unserved};
+    matches!(kind, Unserved | CopyStalled | Unprotected | NeedlessFailover | Unannounced | Duplicate)
 }
