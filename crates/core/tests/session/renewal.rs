@@ -395,14 +395,23 @@ fn a_younger_connection_resends_nothing() {
     assert_eq!(write(&mut rig, producer, 9, false), Ok(0));
 }
 
-/// A renewed producer whose table was dropped, as when peers lose each other.
-fn forgotten() -> (Rig, (i64, i16)) {
+/// A producer of this epoch, which the secondary knows as producer 70 with epoch 4.
+fn renewed(epoch: i16, replayed: Option<ReplayedTransaction>) -> (Rig, (i64, i16)) {
     let mut rig = rig();
-    let producer = init(&mut rig, 5, 0);
+    let producer = init(&mut rig, 5, epoch);
     rig.switch();
+    if let Some(replayed) = replayed {
+        rig.commits.holders.resume(1, (ReplayStage::Accepted, vec![replayed]), Now::ZERO);
+    }
     rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
     rig.reply();
     renew(&mut rig, 70, 4);
+    (rig, producer)
+}
+
+/// A renewed producer whose table was dropped, as when peers lose each other.
+fn forgotten() -> (Rig, (i64, i16)) {
+    let (mut rig, producer) = renewed(0, None);
     transaction(&mut rig, producer, 0, 0);
     rig.commits.forget(Scope::Fleet);
     (rig, producer)
@@ -431,14 +440,8 @@ fn no_other_request_of_such_a_producer_reaches_the_cluster() {
 }
 
 /// A KIP-890 producer whose first commit after its renewal has succeeded. That has given it another id, in an answer that it has not got.
-fn with_a_lost_answer(replayed: Vec<ReplayedTransaction>) -> (Rig, (i64, i16)) {
-    let mut rig = rig();
-    let producer = init(&mut rig, 5, 3);
-    rig.switch();
-    rig.commits.holders.resume(1, (ReplayStage::Accepted, replayed), Now::ZERO);
-    rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
-    rig.reply();
-    renew(&mut rig, 70, 4);
+fn with_a_lost_answer(replayed: Option<ReplayedTransaction>) -> (Rig, (i64, i16)) {
+    let (mut rig, producer) = renewed(3, replayed);
     rig.ask(END_TXN, 5, &of(producer).with("Committed", true));
     let sent = rig.sent_one();
     rig.answer(&sent, &given(70, 5));
@@ -451,7 +454,7 @@ fn the_coordinator_answers_the_resent_commit_that_has_ended_a_renewal() {
     let [source, target] = [(5, 2), (70, 2)].map(|producer| Alias { producer, begun: Vec::new() });
     let former_commit =
         ReplayedTransaction { name: "tx".into(), client: (5, 2), timeout_ms: 0, until_ms: 0, source, target };
-    for replayed in [Vec::new(), vec![former_commit]] {
+    for replayed in [None, Some(former_commit)] {
         let (mut rig, producer) = with_a_lost_answer(replayed);
 
         rig.ask(END_TXN, 5, &of(producer).with("Committed", true));
@@ -466,7 +469,7 @@ fn the_coordinator_answers_the_resent_commit_that_has_ended_a_renewal() {
 
 #[test]
 fn that_commit_gets_its_answer_after_a_further_switch_too() {
-    let (mut rig, producer) = with_a_lost_answer(Vec::new());
+    let (mut rig, producer) = with_a_lost_answer(None);
     rig.switch_back();
 
     rig.ask(END_TXN, 5, &of(producer).with("Committed", true));
@@ -477,12 +480,7 @@ fn that_commit_gets_its_answer_after_a_further_switch_too() {
 
 #[test]
 fn a_zombie_does_not_get_the_answer_of_its_successor_on_another_cluster() {
-    let mut rig = rig();
-    let zombie = init(&mut rig, 5, 3);
-    rig.switch();
-    rig.ask(ADD_PARTITIONS, 3, &add_partitions(zombie));
-    rig.reply();
-    renew(&mut rig, 70, 4);
+    let (mut rig, zombie) = renewed(3, None);
     rig.switch_back();
     let successor = init(&mut rig, 6, 4);
     rig.ask(END_TXN, 5, &of(successor).with("Committed", true));
@@ -497,7 +495,7 @@ fn a_zombie_does_not_get_the_answer_of_its_successor_on_another_cluster() {
 
 #[test]
 fn no_other_request_uses_a_renewal_that_has_ended() {
-    let (mut rig, producer) = with_a_lost_answer(Vec::new());
+    let (mut rig, producer) = with_a_lost_answer(None);
 
     rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
 
