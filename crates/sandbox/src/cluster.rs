@@ -272,6 +272,12 @@ impl Cluster {
         self.shared.change(|world| world.lose_tail(topic, partition, end));
     }
 
+    /// An unclean election of a group's coordinator: its offsets go back to `kept`, or with `None` it has none. Commits take no offsets in the
+    /// coordinator's log here, so that shows a cut only if it was [filled](Self::restore) before.
+    pub fn lose_commits(&self, group: &str, kept: Option<i64>) {
+        self.shared.change(|world| world.lose_commits(group, kept));
+    }
+
     /// Runs retention once on all topics by their settings, as if the clock said `now_ms`, also on brokers that are down. Each batch
     /// counts as a segment. No broker runs retention by itself.
     pub fn expire(&self, now_ms: i64) {

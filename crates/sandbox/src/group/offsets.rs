@@ -107,6 +107,13 @@ impl Groups {
         Ok(offsets.iter().map(|(topic, partition)| group.delete_offset(topic, *partition)).collect())
     }
 
+    /// The group's offsets go back to `kept`, or with `None` it has none.
+    pub(crate) fn lose_commits(&mut self, group: &str, kept: Option<i64>) {
+        let Some(group) = self.groups.get_mut(group) else { return };
+        let Some(kept) = kept else { return group.offsets.clear() };
+        group.offsets.values_mut().flat_map(BTreeMap::values_mut).for_each(|of| of.committed.offset = kept);
+    }
+
     /// A topic is gone, and what was committed to it.
     pub(crate) fn topic_deleted(&mut self, topic: &str) {
         for group in self.groups.values_mut() {

@@ -99,7 +99,7 @@ impl Topic {
 /// The partition that the data of a group or a transactional id is in: Java's hash of the name, as Kafka has it.
 pub(crate) fn key_partition(key: &str) -> i32 {
     let hash = key.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
-    (hash & i32::MAX) % COORDINATOR_PARTITIONS
+    hash.checked_abs().unwrap_or(0) % COORDINATOR_PARTITIONS
 }
 
 #[cfg(test)]
@@ -110,6 +110,8 @@ mod tests {
     fn groups_are_spread_as_java_does() {
         // "abc".hashCode() is 96354.
         assert_eq!(key_partition("abc"), 96354 % COORDINATOR_PARTITIONS);
+        // "billing".hashCode() is -109829509.
+        assert_eq!(key_partition("billing"), 109_829_509 % COORDINATOR_PARTITIONS);
         // The hash of this one is Integer.MIN_VALUE: its absolute value does not exist.
         assert_eq!(key_partition("polygenelubricants"), 0);
     }

@@ -1,6 +1,6 @@
 //! How logs lose records without a request: retention, compaction, and the loss of a tail.
 
-use super::{Image, Topic, World};
+use super::{Coordinated, Image, Topic, World, key_partition};
 use crate::log::ReplicaLog;
 use std::sync::Arc;
 
@@ -38,6 +38,12 @@ impl World {
             log.lose_tail(end);
         }
         self.reelect(|partition, _| partition == key);
+    }
+
+    /// An election empties the log of a group's coordinator. Only this group loses commits by that.
+    pub(crate) fn lose_commits(&mut self, group: &str, kept: Option<i64>) {
+        self.lose_tail(Coordinated::Groups.topic(), key_partition(group), 0);
+        self.groups.lose_commits(group, kept);
     }
 
     fn logs_of(&mut self, topic: &Topic) -> impl Iterator<Item = &mut ReplicaLog> {
