@@ -75,13 +75,21 @@ fn a_share_group_repeats_nothing_after_a_switch_and_a_switch_back() {
     direct[SECONDARY].until_read(ORDERS, "a b c d e");
     set_start(&world.client, GROUP, 2);
     until_eq(|| join(&world.client, GROUP), &0);
+    set_start(&direct[PRIMARY], "direct", 1);
+    until_eq(|| join(&direct[PRIMARY], "direct"), &0);
 
     world.switch(SECONDARY);
     let after_switch = start_offset(&direct[SECONDARY], GROUP);
-    set_start(&world.client, GROUP, 4);
+    [GROUP, "direct"].into_iter().for_each(|group| set_start(&world.client, group, 4));
+    until_eq(|| join(&world.client, GROUP), &0);
     world.switch(PRIMARY);
 
     assert_eq!([after_switch, start_offset(&direct[PRIMARY], GROUP)], [Some(2), Some(4)]);
+    assert_eq!(
+        start_offset(&direct[PRIMARY], "direct"),
+        Some(1),
+        "a member that has stayed behind skips nothing"
+    );
 }
 
 #[test]

@@ -144,7 +144,14 @@ pub(super) async fn caught_up(
     // The old cluster is asked for commits too, so this only matters if that is lost next.
     let mut commits = link.commits_copied.subscribe();
     let commits = async { drop(commits.wait_for(|at| *at >= Some(begun)).await) };
-    drop(timeout(FENCE_WAIT, async { tokio::join!(commits, shares::copy_now(&link)) }).await);
+    let (_, shares) =
+        tokio::join!(timeout(FENCE_WAIT, commits), timeout(FENCE_WAIT, shares::copy_now(&link)));
+    if shares.is_err() {
+        tracing::warn!(
+            cluster = &*link.target.cluster.name,
+            "the switch goes on before the start offsets of all share groups are copied; their consumers can get records again"
+        );
+    }
     Ok(())
 }
 

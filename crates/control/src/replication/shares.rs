@@ -29,6 +29,7 @@ const SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
 /// After this time unchanged offsets are written again. The standby may have lost them.
 const RENEWAL: Duration = Duration::from_secs(30);
 const NON_EMPTY_GROUP: i16 = 68;
+const HAS_MEMBERS: &str = "the standby lists members that the active cluster does not; if they read it directly, give them another group id";
 
 struct Follower {
     link: Arc<Link>,
@@ -39,8 +40,6 @@ struct Follower {
     renew_at: Now,
     /// For each group: where it has begun at the earliest in its unfinished partitions. A negative offset: the standby needs none.
     begun: BTreeMap<String, Starts>,
-    /// The groups whose stale members were removed from the standby. Any that it lists afterwards read it directly.
-    emptied: BTreeSet<String>,
     /// The active cluster's ends before the last round that has seen all groups.
     ends: LogOffsets,
     /// A request of this round has failed, and may succeed in the next.
@@ -60,7 +59,6 @@ pub(super) async fn run(link: Arc<Link>) {
         written: BTreeMap::new(),
         renew_at: Now::ZERO,
         begun: BTreeMap::new(),
-        emptied: BTreeSet::new(),
         ends: LogOffsets::default(),
         has_missed: false,
         settings: GroupSettings::new(),
@@ -145,7 +143,6 @@ impl Follower {
             return Ok(());
         }
         self.begun.remove(group);
-        self.emptied.remove(group);
         if self.written.contains_key(group) { self.delete(group, None).await } else { Ok(()) }
     }
 
@@ -223,6 +220,8 @@ impl Follower {
             || (self.remove_stale_members(group).await? && self.set_starts(group, &changed).await?);
         if is_written {
             self.written.entry(group.into()).or_default().extend(changed);
+        } else if self.link.view().exclusive.contains(&self.link.target.id) {
+            return Err(Fault::lasting(HAS_MEMBERS));
         }
         Ok(())
     }
@@ -240,20 +239,25 @@ impl Follower {
         written.await
     }
 
-    /// A former active cluster lists them until their sessions end. Returns whether they were removed now.
+    /// A former active cluster lists them until their sessions end. A member keeps its id for life, so one that both clusters list has moved.
+    /// Any other may read the standby directly, and would skip records from a copied offset. Returns whether some were removed.
     async fn remove_stale_members(&mut self, group: &str) -> Result<bool, Fault> {
-        let (view, standby) = (self.link.view(), self.link.target.id);
-        let was_active = view.left_ms.iter().any(|(cluster, _)| *cluster == standby);
-        if !was_active || !view.exclusive.contains(&standby) || self.emptied.contains(group) {
+        if !self.link.view().exclusive.contains(&self.link.target.id) {
             return Ok(false);
         }
+        let (active, mut coordinator) = self.source.of(group).await?;
+        let present = active.ask(coordinator.share_members(group)).await?;
         let (side, mut coordinator) = self.target.of(group).await?;
-        let members = side.ask(coordinator.share_members(group)).await?;
+        let mut members = side.ask(coordinator.share_members(group)).await?;
+        members.retain(|member| present.contains(member));
+        if members.is_empty() {
+            return Ok(false);
+        }
         let _writing = self.link.begin_write().await;
         side.ask(coordinator.remove_share_members(group, &members)).await?;
         let (cluster, members) = (&*side.cluster.name, members.len());
         tracing::info!(cluster, ?group, members, "members are removed from a standby");
-        Ok(self.emptied.insert(group.into()))
+        Ok(true)
     }
 
     /// One that the standby refuses holds back no other. A setting is removed there only if this task has seen it go.
