@@ -210,6 +210,9 @@ pub const SURVEY_WAIT: Duration = Duration::from_secs(4);
 /// A partition without one leaves more room in its log.
 pub const ENDS_WAIT: Duration = Duration::from_secs(1);
 
+/// How long a failover completes [repeats](crate::log::Repeat). Each has the writes of the seconds between a switch and a stray batch.
+pub const REPEAT_WAIT: Duration = Duration::from_secs(3);
+
 /// How long a planned switch with one log asks a silent leader for its end offsets before it gives up: three attempts. Clients wait meanwhile.
 pub const FENCED_ENDS_WAIT: Duration = Duration::from_secs(3);
 /// How long after `hold` a cluster that is back stays left out while a partition has no leader to report its end offset. Groups can read

@@ -33,7 +33,6 @@ pub(crate) const ALL: &[Known] = &[
     known("standby-fails-with-unread-records", 1..8, Kind::OutOfOrder),
     known("switch-points-fail-over-and-back", 0..5, Kind::Reread),
     known("small-steps-after-a-failover", 0..4, Kind::Unconsumed),
-    known("stray-write-and-a-slow-clock", 0..4, Kind::Duplicate),
 ];
 
 static MET: OnceLock<Met> = OnceLock::new();

@@ -147,6 +147,11 @@ fn the_ends_of_a_log_keep_their_rules_over_an_asynchronous_failover() {
 }
 
 #[test]
+fn a_stray_write_is_recognised_although_the_clock_is_slow() {
+    simulate("--case stray-write-and-a-slow-clock --seeds 0..4");
+}
+
+#[test]
 fn an_interrupted_transaction_is_aborted_although_the_clock_is_slow() {
     let text = simulate("--case switch-amid-a-transaction-and-a-slow-clock --seed 0 --log info");
 

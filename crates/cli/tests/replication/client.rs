@@ -380,6 +380,18 @@ impl Transaction<'_> {
         self
     }
 
+    /// The same transaction on another connection.
+    pub(super) fn through(self, client: &Client) -> Transaction<'_> {
+        Transaction { client, producer: self.producer }
+    }
+
+    /// A further batch.
+    pub(super) fn write(&self, to: Partition<'_>, words: &str, sequence: i32) {
+        let mut batch = batch(words, Stamp { sequence, ..self.producer }).to_vec();
+        restamp(&mut batch, 0, TRANSACTIONAL);
+        self.client.produce(to, batch.into(), Some(Self::ID));
+    }
+
     pub(super) fn commit(self) {
         self.client.call(END_TXN, &self.request().with("Committed", true));
     }

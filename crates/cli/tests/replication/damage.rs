@@ -100,3 +100,28 @@ fn a_table_is_copied_anew_if_a_tombstone_has_expired_while_pointsman_was_down() 
 fn a_table_keeps_its_copy_if_only_values_were_compacted_meanwhile() {
     assert_eq!(after_uncopied_compaction(["k=2", "k=3", "last=4"]), "0:k=1 2:k=3 3:last=4");
 }
+
+#[test]
+fn a_failover_keeps_the_records_that_a_table_repeats_behind_a_stray_value() {
+    let mut world = World::new(2);
+    world.direct[PRIMARY].create(TABLE.0, 1, COMPACTED);
+    world = world.start();
+    world.write_copied(TABLE, "old=1");
+    let stray = batch("k=0", Stamp::NONE);
+    world.switch(SECONDARY);
+    ["a=1", "k=1 b=1", "c=1"].into_iter().for_each(|words| _ = world.client.write(TABLE, words));
+    world.direct[PRIMARY].until_read(TABLE, "old=1 a=1 k=1 b=1 c=1");
+    let before = world.client.numbered(TABLE);
+    world.restart(|world| {
+        world.direct[PRIMARY].produce(TABLE, stray, None);
+        world.stall(PRIMARY, TABLE);
+    });
+    world.until_reported(PRIMARY, TABLE, &serde_json::json!({ "state": "following", "lag_records": 3 }));
+
+    world.kill(SECONDARY);
+    world.clusters[PRIMARY].refuse_produces(None);
+
+    world.until_active(PRIMARY);
+    world.clusters[PRIMARY].compact(TABLE.0);
+    assert_eq!(world.client.numbered(TABLE), before);
+}

@@ -17,6 +17,7 @@ mod idle_ends;
 mod interrupted;
 mod late;
 mod leave;
+mod lost_commits;
 mod migrated_tables;
 mod mirrored_migrations;
 mod partial;

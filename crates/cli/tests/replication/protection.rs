@@ -89,3 +89,44 @@ fn a_topic_with_log_append_time_keeps_its_timestamps_and_its_setting() {
     world.revive(PRIMARY);
     until_eq(|| world.direct[PRIMARY].timestamps(stamped), &after);
 }
+
+/// With `refuse` and no journal, the copy of [`BEHIND`] is stopped until the standby's own topic is deleted.
+fn with_refused_topic() -> World {
+    let world = World::new(2).synchronous("timeout: 3s, without_standby: refuse").without_journal();
+    world.create_uncopyable(BEHIND);
+    let world = world.start();
+    world.client.write(ORDERS, "a");
+    until_eq(|| listed(&world, "unprotected_topics"), &json!(["behind"]));
+    world
+}
+
+#[test]
+fn a_refused_topic_returns_amid_an_open_transaction() {
+    let world = with_refused_topic();
+    let open = world.direct[PRIMARY].begin(BEHIND, "t").through(&world.client);
+
+    world.direct[SECONDARY].delete(BEHIND.0);
+
+    open.write(BEHIND, "u", 1);
+    open.commit();
+    world.fail_over();
+    assert_eq!(world.client.read(BEHIND), "t u");
+}
+
+#[test]
+fn the_commit_of_a_transaction_waits_for_its_refused_topic() {
+    let world = with_refused_topic();
+    let open = world.direct[PRIMARY].begin(BEHIND, "t").through(&world.client);
+    let [active, standby] = [PRIMARY, SECONDARY].map(|cluster| world.clusters[cluster].addresses()[0]);
+
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            Client::new(active).until_read(BEHIND, "t");
+            Client::new(standby).delete(BEHIND.0);
+        });
+        open.commit();
+        assert_eq!(listed(&world, "unprotected_topics"), json!([]));
+    });
+
+    assert_eq!(world.direct[SECONDARY].read(BEHIND), "t _");
+}

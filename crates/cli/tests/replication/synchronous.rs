@@ -114,6 +114,18 @@ fn after_an_election_a_fleet_acknowledges_only_what_is_copied() {
     });
 }
 
+#[test]
+fn an_election_that_no_poll_has_seen_acknowledges_only_what_is_copied() {
+    let world = protected("timeout: 20s, without_standby: refuse");
+    assert_eq!(["a", "b"].map(|word| world.client.write(ORDERS, word)), [0, 1]);
+    let restarted = world.connect();
+    world.clusters[PRIMARY].truncate(ORDERS.0, ORDERS.1, 1);
+
+    restarted.write(ORDERS, "c");
+
+    assert!(world.direct[SECONDARY].read(ORDERS).contains('c'));
+}
+
 fn in_fleet(test: &str, keys: &str, play: impl FnOnce(&World)) {
     in_fleet_with(test, "on_state_loss: fence", keys, play);
 }

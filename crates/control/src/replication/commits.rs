@@ -4,6 +4,7 @@
 //! They are read from the coordinators, so only those of committed transactions follow. The stamp of a copy has the exact position, and its offset
 //! never lies behind the copied records.
 
+mod losses;
 mod plan;
 mod turn;
 mod write;
@@ -12,6 +13,7 @@ pub(super) use plan::{Plan, entry};
 
 use super::link::{CommitNews, Fault, Link, Request, View};
 use crate::kafka::{ByGroup, Coordinators, PIPELINED};
+use losses::Readings;
 use pointsman_core::{
     Now, TopicPartition,
     fleet::facts::Fact,
@@ -19,6 +21,7 @@ use pointsman_core::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::take,
     ops::Bound,
     sync::{
         Arc,
@@ -46,6 +49,7 @@ struct Follower {
     target: Coordinators,
     groups: BTreeMap<Box<str>, Group>,
     pass: Pass,
+    readings: Readings,
 }
 
 /// The rounds that give every group of both clusters a turn. They begin anew when the standby returns.
@@ -71,8 +75,8 @@ struct Pass {
 
 pub(super) async fn run(link: Arc<Link>) {
     let [source, target] = [&link.source, &link.target].map(Coordinators::new);
-    let follower =
-        Follower { link: link.clone(), source, target, groups: BTreeMap::new(), pass: Pass::default() };
+    let (groups, pass, readings) = (BTreeMap::new(), Pass::default(), Readings::new(&link.source));
+    let follower = Follower { link: link.clone(), source, target, groups, pass, readings };
     let has_returned = AtomicBool::new(false);
     tokio::join!(Box::pin(follower.run(&has_returned)), watch_returns(&link, &has_returned));
 }
@@ -106,7 +110,9 @@ impl Follower {
             }
             let term = view.published.taken_over().filter(|_| view.share.has_commits());
             let Some(term) = term.filter(|_| view.up.contains(&link.source.id)) else {
-                (self.pass, self.groups) = Default::default();
+                self.pass = Pass::default();
+                self.groups.retain(|_, _| term.is_some());
+                self.groups.values_mut().for_each(Group::note_outage);
                 continue;
             };
             let mut news =
@@ -135,6 +141,13 @@ impl Follower {
             }
             if !news.settled.is_empty() || !news.corrected.is_empty() {
                 (link.around.ask)(Request::Commits(news));
+            }
+            let whole =
+                self.groups.iter_mut().filter_map(|(name, group)| take(&mut group.is_whole).then_some(name));
+            let whole = Vec::from_iter(whole.cloned());
+            if Box::pin(self.readings.renew(whole)).await {
+                // An idle group must get its lost commits back before it starts.
+                self.pass.list_at = Now::ZERO;
             }
         }
     }
@@ -185,6 +198,9 @@ impl Follower {
         all.extend(published.topics.uncorrected(link.source.id).map(|group| Box::from(&**group)));
         self.groups.retain(|name, group| all.contains(name) || !group.is_empty());
         all.extend(self.groups.keys().cloned());
+        if on_source && on_target {
+            self.readings.note_list(&all);
+        }
         let pause = if on_source && on_target == is_up { LIST_INTERVAL } else { INTERVAL };
         let pass = &mut self.pass;
         (pass.listed, pass.copies) = (Vec::from_iter(all), copies);
@@ -222,11 +238,11 @@ impl Follower {
 
     /// Returns whether it has succeeded.
     async fn turn(&mut self, group: &str, news: &mut CommitNews) -> bool {
-        let Self { link, source, target, groups, .. } = self;
+        let Self { link, source, target, groups, readings, .. } = self;
         let (plan, known) = (&Plan::new(link, group), groups.entry(group.into()).or_default());
         let fault = Box::pin(
             Turn { plan, known, source, target, corrected: &mut news.corrected, postponed: BTreeMap::new() }
-                .run(),
+                .run(&readings.of(group)),
         )
         .await
         .err();

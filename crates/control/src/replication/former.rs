@@ -131,6 +131,7 @@ impl Refiller {
                 before,
                 kept: 0..log::OPEN,
                 after,
+                repeat: None,
             });
         }
         let (reply, stored) = oneshot::channel();

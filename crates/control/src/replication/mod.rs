@@ -12,6 +12,7 @@
 //! | `passed_over.rs` | delivers the active cluster's own late values of tables, while the standby is down |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `replay.rs` | takes open transactions along at a planned switch |
+//! | `repeats.rs` | completes a copy that a failover meets while it repeats records |
 //! | `timeouts.rs` | looks up the time-outs of transactional producers after a restart |
 //! | `journal/` | keeps transactions whole, and open ones alive, over a failover |
 //! | `commits.rs` | copies committed offsets |
@@ -54,6 +55,7 @@ pub(crate) mod origins;
 mod partition;
 mod passed_over;
 mod refusals;
+mod repeats;
 mod replay;
 mod requests;
 pub(crate) mod resumed;
@@ -73,6 +75,7 @@ pub(crate) use journal::{Recovered, Recovery};
 pub(crate) use link::{
     Around, Change, CommitNews, Cut, Hold, LedgerChange, Overdue, Producers, Request, View, Vote,
 };
+pub(crate) use repeats::Repeats;
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
 

@@ -192,7 +192,14 @@ impl Replayed {
             let before = self.link.log(&log);
             let places = before.places(to).filter(|places| places.stage() == Stage::Following)?.clone();
             let places = places.with_void_tail(first);
-            Some(Change { log, clusters: [from, to], before, kept: 0..OPEN, after: Some(places) })
+            Some(Change {
+                log,
+                clusters: [from, to],
+                before,
+                kept: 0..OPEN,
+                after: Some(places),
+                repeat: None,
+            })
         }));
         let (reply, stored) = oneshot::channel();
         (self.link.around.ask)(Request::Replay(self.replay.clone(), changes, reply));

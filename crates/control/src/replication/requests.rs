@@ -88,6 +88,8 @@ pub(crate) struct Change {
     /// The offsets of the standby that its spans keep.
     pub(crate) kept: std::ops::Range<i64>,
     pub(crate) after: Option<Places>,
+    /// It is stored with them.
+    pub(crate) repeat: Option<log::Repeat>,
 }
 
 /// See [`log::Log::after_cut`].

@@ -173,6 +173,9 @@ impl Situation {
         switch.take_copied_ends(&before, &readings.copied);
 
         note_departure(&mut topics, &switch, &departure);
+        if switch.from != switch.to {
+            topics.forget_repeats();
+        }
         for (topic, ledger) in &append_time {
             let mut restored = ledger.clone();
             restored.note_write(switch.to, TIMESTAMP_TYPE, APPEND_TIME);

@@ -9,7 +9,8 @@ mod tests;
 mod values;
 
 use super::{
-    ClusterId, Corrections, Deletion, Entry, Generation, Log, Logs, Replay, ReplayStage, settings::Ledger,
+    ClusterId, Corrections, Deletion, Entry, Generation, Log, Logs, Repeat, Replay, ReplayStage,
+    settings::Ledger,
 };
 use crate::{
     cluster::{
@@ -50,6 +51,8 @@ pub struct Topics {
     orphans: ByName<ClusterId>,
     /// See [`Topics::waiting`].
     waiting: ByName<ClusterId>,
+    /// The last one of each partition and standby, until the next switch.
+    repeats: BTreeMap<Arc<str>, Json<Vec<Repeat>>>,
     /// `None` until something is noted.
     handover: Option<Handover>,
     /// `None` until the first replay.
@@ -228,6 +231,7 @@ impl Topics {
         self.ledgers.retain(&keep);
         self.orphans.retain(&keep);
         self.waiting.retain(&keep);
+        self.repeats.retain(|topic, _| keep(topic));
         self.settled.retain(&keep);
         self.last_deletions.retain(&keep);
         self.restarted.retain(|topic, _| keep(topic));
@@ -252,6 +256,7 @@ impl Topics {
         self.ledgers.remove(topic);
         self.orphans.remove(topic);
         self.waiting.remove(topic);
+        self.repeats.remove(topic);
         self.settled.remove(topic);
         self.restarted.insert(topic.clone(), (cluster, generation));
     }
@@ -329,6 +334,23 @@ impl Topics {
             }
             None => self.waiting.remove(topic),
         }
+    }
+
+    /// The copies that may be repeating records.
+    pub fn repeats(&self) -> impl Iterator<Item = (&Arc<str>, &Repeat)> {
+        self.repeats.iter().flat_map(|(topic, all)| all.value().iter().map(move |repeat| (topic, repeat)))
+    }
+
+    /// Adds one to those, in place of the last one of its partition and standby.
+    pub fn note_repeat(&mut self, topic: &Arc<str>, repeat: &Repeat) {
+        let known = self.repeats.get(topic).into_iter().flat_map(Json::value);
+        let all = known.filter(|known| !known.concerns(repeat)).chain([repeat]).cloned().collect();
+        self.repeats.extend(Json::new(all).ok().map(|all| (topic.clone(), all)));
+    }
+
+    /// A switch ends them.
+    pub(super) fn forget_repeats(&mut self) {
+        self.repeats.clear();
     }
 
     /// The last term that a planned switch has ended with all acknowledged records and commits on its target.

@@ -57,6 +57,7 @@ impl Session {
                 self.call_response(peer, (id, number), api, &group, frame, now, out)
             }
             Purpose::Opening(question) => self.opening_response(question, &frame.freeze()),
+            Purpose::Epochs { topic, version } => self.epochs_response(peer, (topic, version), &frame, now),
             Purpose::Unawaited => Ok(()),
             Purpose::Leave { member, version } => members::left(member, version, frame),
             Purpose::Describe(described) => self.description_response(peer, &described, frame, out),

@@ -70,6 +70,7 @@ impl Session {
                 | Purpose::Describe(_)
                 | Purpose::Renew(_)
                 | Purpose::Opening(_)
+                | Purpose::Epochs { .. }
                 | Purpose::Unawaited => {}
             }
         }

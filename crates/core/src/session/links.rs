@@ -14,7 +14,7 @@ use pointsman_wire::{
     error::{DecodeError, EncodeError},
 };
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     hash::{DefaultHasher, Hasher},
     sync::Arc,
 };
@@ -28,6 +28,8 @@ pub(crate) struct Link {
     spare: Option<(Poll, Answer)>,
     /// Requests that get no response were sent. Only closing the client's connection can signal their loss.
     unanswered: bool,
+    /// With `synchronous`: the topics whose leader epochs were asked for here, and whether the answer has come.
+    pub(crate) epochs: BTreeMap<Arc<str>, bool>,
 }
 
 /// One request on a link.
@@ -67,6 +69,8 @@ pub(crate) enum Purpose {
     Renew(Renewal),
     /// Pointsman asked a leader about the logs that batches may open.
     Opening(Question),
+    /// Pointsman asked a leader for the epochs of a topic that it has written to.
+    Epochs { topic: Arc<str>, version: i16 },
     /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was, if any.
     Call { id: ExchangeId, number: usize, api: (ApiKey, i16), group: Box<str> },
     /// Nobody waits for the answer, as after the deadline of a call.

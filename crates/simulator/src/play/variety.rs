@@ -19,10 +19,6 @@ use pointsman_testkit::{
 impl Play {
     /// Before the instances start.
     pub(super) fn prepare_variety(&mut self, steps: &[Step]) -> Result<(), String> {
-        let has_strays = steps.iter().any(|step| matches!(step.event, Event::Switch { strays: true, .. }));
-        if has_strays && known::avoids("stray-write-and-a-slow-clock") {
-            self.stage.setup.variety.clocks = Clocks::default();
-        }
         let may_return = steps.iter().filter(|step| matches!(step.event, Event::Outgrow { .. })).count() > 1;
         if may_return && known::avoids("switch-points-fail-over-and-back") {
             // An idle partition cannot outgrow its log on the former cluster.

@@ -51,6 +51,7 @@ fn pack(fetched: &Fetched) -> Result<(), BadBatch> {
 fn deliver(fetched: &Fetched, is_table: bool) -> Result<(), BadBatch> {
     let (place, batches) = (Span { end: END, ..*Log::new(ClusterId(0)).open() }, fetched.batches()?);
     let foreign = ForeignTail {
+        follows_switch: true,
         tag: 1,
         first: 0,
         shared: 0,

@@ -38,6 +38,13 @@ pub(crate) struct Offsets {
     pub(crate) refused: usize,
 }
 
+/// The high watermark of a log, and the epoch of the leader that has reported it, or −1.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct End {
+    pub(crate) offset: i64,
+    pub(crate) epoch: i32,
+}
+
 /// Two leader epochs of a partition.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Epochs {
@@ -79,6 +86,20 @@ impl Admin<'_> {
         let found =
             TOPICS.read(&answer, |p| Found { offset: p.int("Offset"), timestamp: p.int("Timestamp") });
         check_complete(ApiKey::LIST_OFFSETS, times.iter().map(|(log, _)| log), &found).map(|()| found)
+    }
+
+    /// Leaves out the logs that have an error. The partitions of a topic must be adjacent.
+    pub(crate) async fn ends(
+        &mut self,
+        logs: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, End>, CallError> {
+        let request = request(Reader::Consumer, logs.iter().map(|log| (log, END)));
+        let found = TOPICS.read(&self.send(ApiKey::LIST_OFFSETS, 1..=7, request).await?, |partition| {
+            let epoch = if partition.has("LeaderEpoch") { partition.i32("LeaderEpoch") } else { -1 };
+            let end = End { offset: partition.int("Offset"), epoch };
+            (partition.i16("ErrorCode") == 0 && end.offset >= 0).then_some(end)
+        });
+        Ok(found.into_iter().filter_map(|(log, end)| Some((log, end?))).collect())
     }
 
     /// As [`find`](Self::find) for one time, but leaves out the logs that have an error.

@@ -185,13 +185,15 @@ impl ChainLogs {
                 continue;
             }
             let mut logs = self.logs.of(topic).unwrap_or_default().to_vec();
-            if of_topic
-                .iter()
-                .filter(|change| change.clusters[0] == home && (is_whole || !is_awaited(&change.before)))
-                .filter_map(|change| apply(&mut logs, change))
-                .count()
-                > 0
-            {
+            let taken = Vec::from_iter(of_topic.iter().filter(|change| {
+                change.clusters[0] == home
+                    && (is_whole || !is_awaited(&change.before))
+                    && apply(&mut logs, change).is_some()
+            }));
+            for repeat in taken.iter().filter_map(|change| change.repeat.as_ref()) {
+                Arc::make_mut(&mut self.topics).note_repeat(topic, repeat);
+            }
+            if !taken.is_empty() {
                 if self.topics.has_restarted(topic)
                     && logs.iter().all(|log| log.all_places().len() + 1 >= self.chain.len())
                 {
@@ -324,7 +326,7 @@ impl ChainLogs {
 
 fn apply(
     logs: &mut Vec<Log>,
-    Change { log: (_, index), clusters: [active, standby], before, kept, after }: &Change,
+    Change { log: (_, index), clusters: [active, standby], before, kept, after, .. }: &Change,
 ) -> Option<()> {
     let index = usize::try_from(*index).ok()?;
     logs.resize(logs.len().max(index + 1), Log::new(*active));

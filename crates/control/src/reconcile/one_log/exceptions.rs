@@ -54,13 +54,12 @@ impl ChainLogs {
 
     /// Whether the last measurement has found a topic's copy on a standby complete. One that is gone has no flaw.
     fn is_copied(&self, standby: ClusterId, topic: &Arc<str>) -> bool {
-        let copier = self.copiers.to(&self.name(standby));
+        let present = self.copiers.views.as_ref().and_then(|views| views.borrow().synchronous.clone());
+        let may_lag = present.is_some_and(|present| present.topic_trial_skips_transactions());
+        let (copier, worst) =
+            (self.copiers.to(&self.name(standby)), if may_lag { Flaw::Lag } else { Flaw::Commits });
         copier.is_some_and(|copier| {
-            copier
-                .progress()
-                .topics
-                .iter()
-                .all(|copy| copy.topic != *topic || copy.flaw <= Some(Flaw::Commits))
+            copier.progress().topics.iter().all(|copy| copy.topic != *topic || copy.flaw <= Some(worst))
         })
     }
 }

@@ -17,12 +17,19 @@ use super::{
     reads::Reads,
     situation::Gathered,
 };
-use crate::tasks::{catch_panic, spawn_blocking};
+use crate::{
+    kafka::Side,
+    replication::Repeats,
+    tasks::{catch_panic, spawn_blocking},
+};
 use pointsman_core::{
     Now,
     failover::moves::{Kind, Move, Step},
     limits::{FENCE_WAIT, MANY_PARTITIONS},
-    log::{Rule, switchover::Outcome},
+    log::{
+        Rule,
+        switchover::{Outcome, Situation},
+    },
 };
 use std::{future::Future, time::Duration};
 
@@ -113,10 +120,18 @@ impl Chain {
         let standby = self.standby_of(cx, &situation.planned);
         let reads = Reads::begin(cx, logs, &situation, moving, standby.clone());
         let (id, standby) = (self.id.clone(), standby.filter(|_| self.wants_copies()));
+        let repeats = standby.clone().and_then(|target| self.repeats(cx, &situation, target));
 
         let Some(logs) = &mut self.one_log else { return };
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
         let copies = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere, standby);
+        let copies = async move {
+            let mut ends = copies.await;
+            if let Some(repeats) = repeats {
+                Box::pin(repeats.complete(&mut ends)).await;
+            }
+            ends
+        };
         let prepared = logs.preparation.borrow().logs.clone();
         self.spawn_measure(cx, generation, async move {
             let readings = reads.finish(id.name(), copies).await;
@@ -131,6 +146,24 @@ impl Chain {
                 returned,
             })
         });
+    }
+
+    /// `None`: no copy on the target repeats records.
+    fn repeats(
+        &self,
+        cx: &Context<'_>,
+        Situation { logs, topics, .. }: &Situation,
+        target: Side,
+    ) -> Option<Repeats> {
+        let topology = target.cluster.topology.load();
+        let due = topics.repeats().filter(|(topic, repeat)| {
+            logs.get(topic, repeat.partition()).is_some_and(|log| repeat.is_current(log, target.id))
+                && topology.topics.get(*topic).is_some_and(|found| found.id == topics.id(target.id, topic))
+        });
+        let due =
+            Vec::from_iter(due.map(|(topic, repeat)| ((topic.clone(), repeat.partition()), repeat.clone())));
+        let around = (!due.is_empty()).then(|| self.around_copier(cx))??;
+        Some(Repeats { target, due, has_permit: around.has_permit })
     }
 
     /// Reports the outcome of `work`, whatever it is. Logs that must be stored wait until the store has taken their fence, because until then

@@ -74,6 +74,14 @@ impl<'a> Plan<'a> {
         self.published.corrected(&self.corrections, (topic, *index), on, entry)
     }
 
+    /// Whether the active cluster has the partition that its log refers to.
+    pub(super) fn has_partition(&self, (topic, index): &TopicPartition) -> bool {
+        let (active, topology) = (self.link.source.id, self.link.source.cluster.topology.load());
+        let partitions = topology.topics.get(topic).map_or(0, |topic| topic.partitions.len());
+        usize::try_from(*index).is_ok_and(|index| index < partitions)
+            && !self.published.topics.is_replaced(active, topic, &topology)
+    }
+
     pub(super) fn is_overruled(&self, log: &TopicPartition, found: Option<Entry>) -> bool {
         found.is_some_and(|entry| self.corrected(log, self.link.target.id, entry).is_none())
     }

@@ -1,6 +1,9 @@
 //! The turn of one group: reads its commits on both clusters, and carries out their steps.
 
+mod restore;
+
 use super::{
+    losses::Reading,
     plan::{Plan, read, stamped},
     write::{DELETED, write},
 };
@@ -16,6 +19,7 @@ use pointsman_core::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem::take,
     sync::Arc,
     time::Duration,
 };
@@ -42,6 +46,9 @@ pub(super) struct Group {
     pub(super) members: Blockers,
     /// When a turn has last found new positions. No session of this instance may have seen its commits.
     pub(super) moved_at: Option<Now>,
+    /// A turn of this round has found that the active cluster has lost none of its commits.
+    pub(super) is_whole: bool,
+    losses: restore::Losses,
     /// Why its last turn has failed.
     pub(super) fault: Option<Fault>,
 }
@@ -91,6 +98,12 @@ impl Group {
         self.positions.is_empty()
     }
 
+    /// The active cluster is down. Only these facts can tell what it has lost when it is back.
+    pub(super) fn note_outage(&mut self) {
+        *self =
+            Self { positions: take(&mut self.positions), losses: take(&mut self.losses), ..Self::default() };
+    }
+
     fn reads_standby(&mut self, found: &Commits) -> bool {
         let is_unstamped = |commit| read(commit).is_some_and(|entry| entry.stamp.is_none());
         let all = found.iter().filter(|(_, commit)| is_unstamped(*commit));
@@ -107,15 +120,16 @@ impl Group {
 
 impl Turn<'_> {
     /// While the standby is down, this only notes what it misses.
-    pub(super) async fn run(mut self) -> Result<(), Fault> {
+    pub(super) async fn run(mut self, reading: &Reading) -> Result<(), Fault> {
         let Plan { link, group, .. } = *self.plan;
         self.known.unsettled = None;
         // A reset reaches the active cluster first, so in this order it is not undone.
-        let found = match link.is_up() {
+        let mut found = match link.is_up() {
             true => self.target.committed(group).await,
             false => Err(link.target.transient("it is down")),
         };
         let present = self.source.committed(group).await?;
+        Box::pin(self.restore(reading, &present, found.as_mut().ok())).await?;
         let missed = self.observe(&present).await;
         self.correct_source(&present).await;
         let outcome = match found {
@@ -140,6 +154,7 @@ impl Turn<'_> {
         let Plan { link, group, .. } = *self.plan;
         if !self.plan.corrections.is_empty()
             || !self.known.positions.iter().all(|(log, _)| present.contains_key(log))
+            || self.shortfalls(present, Some(found)).next().is_some()
             || !self.resets(present).is_empty()
             || gate::has_offsets(link, group)
             || link.around.members.placeholder(&link.target.cluster.name, group).is_some()
@@ -155,6 +170,7 @@ impl Turn<'_> {
     pub(super) fn end_plain(mut self, present: &Commits) {
         self.known.members.note_write();
         self.known.outdated.clear();
+        self.known.is_whole = true;
         self.note_positions(present);
     }
 
@@ -207,13 +223,8 @@ impl Turn<'_> {
     /// The partitions whose commit at this number was deleted. Commits also vanish with their topic or its disks, and a cluster that has lost its
     /// data must empty no copy.
     async fn deleted(&mut self, mut gone: BTreeMap<TopicPartition, i64>) -> Vec<TopicPartition> {
-        let Plan { link, published, .. } = self.plan;
-        let topology = link.source.cluster.topology.load();
-        gone.retain(|(topic, index), _| {
-            let partitions = topology.topics.get(topic).map_or(0, |topic| topic.partitions.len());
-            usize::try_from(*index).is_ok_and(|index| index < partitions)
-                && !published.topics.is_replaced(link.source.id, topic, &topology)
-        });
+        let link = self.plan.link;
+        gone.retain(|log, _| self.plan.has_partition(log));
         let offsets = self.source.brokers.offsets(&Vec::from_iter(gone.keys().cloned())).await;
         self.postponed.extend(gone.extract_if(.., |log, _| !offsets.contains_key(log)));
         gone.retain(|log, number| link.log(log).open().offset(*number) <= offsets[log].end);

@@ -15,7 +15,7 @@ use pointsman_core::{
     Now,
     fleet::Duty,
     log::{
-        OPEN, Places, Span,
+        OPEN, Places, Repeat, Span,
         copy::{Cursor, Packing},
         standby::{Cause, Facts, Halt, Holes, Step},
     },
@@ -43,7 +43,7 @@ impl Survey {
                 link.note_stuck(key);
                 return Err(Fault::transient("the leader has to store a new place"));
             }
-            Step::Store { places, kept, cause } => {
+            Step::Store { places, kept, former, cause } => {
                 if let Some(Cause::Differs(number)) = cause {
                     cuts::exclude_at(&link, &mut self.source, key, number).await?;
                 }
@@ -55,6 +55,7 @@ impl Survey {
                     clusters: [facts.active, facts.standby],
                     before,
                     kept,
+                    repeat: places.as_ref().and_then(|places| Repeat::new(key.1, places, &former)),
                     after: places,
                 }));
             }

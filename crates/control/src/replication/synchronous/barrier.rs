@@ -7,17 +7,18 @@ use super::{
     Standby,
 };
 use crate::{
-    kafka::{
-        Brokers, ByGroup, Coordinators,
-        admin::{groups::Commits, offsets::END},
-    },
+    kafka::{Brokers, ByGroup, Coordinators, admin::groups::Commits},
     replication::link::Fault,
 };
 use pointsman_core::{
     TopicPartition,
     log::synchronous::{Job, Need},
 };
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice::from_ref,
+    sync::Arc,
+};
 
 /// What the active cluster has had at one time.
 pub(super) struct Barrier {
@@ -76,6 +77,27 @@ impl Barrier {
     }
 }
 
+/// Each of these topics with each transactional producer that has written to it.
+pub(super) async fn writers_of(
+    brokers: &mut Brokers,
+    topics: &[&Arc<str>],
+) -> Result<BTreeSet<(Arc<str>, i64)>, Fault> {
+    let (topology, mut led) = (brokers.side.cluster.topology.load(), BTreeMap::<i32, Vec<_>>::new());
+    for topic in topics.iter().filter_map(|topic| topology.topics.get(*topic)) {
+        for log in (0..).take(topic.partitions.len()).map(|index| (topic.name.clone(), index)) {
+            led.entry(brokers.side.leader(&log)?).or_default().push(log);
+        }
+    }
+    let mut found = BTreeSet::new();
+    for (node, logs) in led {
+        let (side, mut admin) = brokers.admin(node).await?;
+        for ((topic, _), writers) in side.ask(admin.transactional_writers(&logs)).await? {
+            found.extend(writers.ids.into_iter().map(|id| (topic.clone(), id)));
+        }
+    }
+    Ok(found)
+}
+
 async fn read_ends(
     Standby { link, marks, .. }: &Standby,
     brokers: &mut Brokers,
@@ -83,14 +105,19 @@ async fn read_ends(
     logs: &[TopicPartition],
 ) -> Result<Vec<End>, Fault> {
     let (side, mut admin) = brokers.admin(node).await?;
-    let (topology, mut found) = (side.cluster.topology.load(), side.ask(admin.poll(logs, END)).await?.found);
+    let (topology, found) = (side.cluster.topology.load(), side.ask(admin.ends(logs)).await?);
     if found.len() < logs.len() {
         return Err(side.transient("no leader reports the partition's offsets"));
     }
-    found.sort_unstable();
-    let needs = found.into_iter().filter_map(|(at, end)| {
-        let of = (logs[at].clone(), link.view().topics.identity(topology.topics.get(&logs[at].0)?));
-        Some(Need { number: link.log(&of.0).open().number(end), of, is_write: true })
+    let needs = found.into_iter().filter_map(|(log, end)| {
+        let id = link.view().topics.identity(topology.topics.get(&log.0)?);
+        let of = (log, id);
+        if end.epoch > side.leader_epoch(&of.0) {
+            // No poll has seen this election yet, and the marks are those of the former leader.
+            marks.note_epoch(&of, end.epoch);
+            (side.look_up)(from_ref(&of.0.0));
+        }
+        Some(Need { number: link.log(&of.0).open().number(end.offset), of, is_write: true })
     });
     let needs = Vec::from_iter(needs.filter(|need| marks.copied(&need.of) < need.number));
     // No open transaction holds back a journal.

@@ -1,6 +1,10 @@
 //! Copies the offsets that answers wait for. All errands that are due share one round of requests.
 
-use super::{Standby, barrier::Barrier, until};
+use super::{
+    Standby,
+    barrier::{Barrier, writers_of},
+    until,
+};
 use crate::{
     kafka::{
         ByGroup, Call, CallError, Coordinators,
@@ -20,6 +24,7 @@ use pointsman_core::{
 };
 use std::{
     collections::BTreeMap,
+    pin::pin,
     sync::{Arc, Weak},
     task::Waker,
     time::Duration,
@@ -56,6 +61,10 @@ struct Pending {
     errand: Weak<Errand>,
     needs: Vec<Need>,
     offsets: Arc<ByGroup<Commits>>,
+    /// The producer of a commit.
+    committer: Option<i64>,
+    /// With `without_standby: refuse`: whether that has written to each topic that was not in sync.
+    has_written: BTreeMap<Arc<str>, bool>,
 }
 
 /// The offsets to copy; `None`: the present one.
@@ -78,16 +87,25 @@ pub(super) async fn run(standby: Standby, kind: Kind) {
     };
     // The first and the last fault in a row, and whose they are.
     let mut failing: Option<(Now, Now, bool)> = None;
-    loop {
+    'rounds: loop {
         let begun = link.now();
         match runner.round().await {
             Ok(has_finished) => {
                 failing = failing.filter(|_| !has_finished);
-                until(|waker| {
+                let news = until(|waker| {
                     marks.has_news(&mut seen, waker)
                         || runner.pending.iter().any(|of| of.is_ready(&standby, Some(waker)))
-                })
-                .await;
+                });
+                let is_refused = || runner.pending.iter().any(|of| of.is_refused(&standby));
+                let (mut news, mut views) = (pin!(news), link.around.view.clone());
+                while !is_refused() {
+                    tokio::select! {
+                        biased;
+                        () = &mut news => continue 'rounds,
+                        Ok(()) = views.changed(), if !runner.pending.is_empty() => {}
+                    }
+                }
+                _ = timeout(RETRY[1], news).await;
             }
             Err(Failure(fault, is_standbys)) => {
                 let since = failing
@@ -107,18 +125,20 @@ impl Pending {
         std::ptr::eq(self.errand.as_ptr(), Arc::as_ptr(errand))
     }
 
+    /// Whether it is a commit that may concern a refused topic.
+    fn is_refused(&self, standby: &Standby) -> bool {
+        self.committer.is_some()
+            && standby.present().refused_topics().any(|topic| self.has_written.get(topic) != Some(&false))
+    }
+
     fn is_ready(&self, standby: &Standby, waker: Option<&Waker>) -> bool {
+        let is_unmet = |need: &&Need| {
+            standby.is_current(&need.of)
+                && !standby.link.is_excepted(&need.of.0.0)
+                && !standby.marks.meets(need, waker)
+        };
         self.errand.strong_count() == 0
-            || self
-                .needs
-                .iter()
-                .filter(|need| {
-                    standby.is_current(&need.of)
-                        && !standby.link.is_excepted(&need.of.0.0)
-                        && !standby.marks.meets(need, waker)
-                })
-                .count()
-                == 0
+            || (self.needs.iter().filter(is_unmet).count() == 0 && !self.is_refused(standby))
     }
 }
 
@@ -147,6 +167,7 @@ impl Runner {
     async fn round(&mut self) -> Result<bool, Failure> {
         self.take_new().await?;
         self.pending.retain(|of| of.errand.strong_count() > 0);
+        self.find_refused_topics().await;
         let ready = self.pending.iter().filter(|of| of.is_ready(&self.standby, None));
         let ready = Vec::from_iter(ready.filter_map(|of| Some((of.errand.upgrade()?, of.offsets.clone()))));
         let Some((_, newest)) = ready.last() else { return Ok(false) };
@@ -169,7 +190,9 @@ impl Runner {
                 commits.iter().map(|(log, commit)| (log.clone(), Some(commit))).collect(),
             );
         }
-        self.copy(due).await?;
+        // A refresh leaves it to the copy of commits to tell a reset from a loss.
+        let may_lower = ready.iter().any(|(errand, _)| errand.job != Job::Stable);
+        self.copy(due, may_lower).await?;
         self.written = newest.clone();
         // After a failover, a correction would overrule the commits that are copied from now on.
         let (link, mut outcome) = (&self.standby.link, Ok(true));
@@ -206,12 +229,41 @@ impl Runner {
         self.pending.extend(new.iter().map(|errand| {
             let (needs, offsets) =
                 barrier.as_ref().map(|of| (of.needs(&errand.job), of.offsets.clone())).unwrap_or_default();
-            Pending { errand: Arc::downgrade(errand), needs, offsets }
+            let committer = if let Job::Transaction(id) = errand.job { Some(id) } else { None };
+            Pending {
+                errand: Arc::downgrade(errand),
+                needs,
+                offsets,
+                committer,
+                has_written: BTreeMap::new(),
+            }
         }));
         Ok(())
     }
 
-    async fn copy(&mut self, due: Due<'_>) -> Result<(), Failure> {
+    /// Asks which commits concern a refused topic. If the active cluster does not say, only they wait.
+    async fn find_refused_topics(&mut self) {
+        let (standby, present) = (&self.standby, self.standby.present());
+        let commits = || self.pending.iter().filter(|of| of.committer.is_some());
+        let is_open = |topic: &&Arc<str>| commits().any(|of| !of.has_written.contains_key(*topic));
+        let topics = Vec::from_iter(present.refused_topics().filter(is_open));
+        if topics.is_empty() {
+            return;
+        }
+        let writers =
+            match on(standby, &standby.link.source, writers_of(&mut self.source.brokers, &topics)).await {
+                Ok(writers) => writers,
+                Err(Failure(fault, _)) => return tracing::debug!(%fault, "commits of transactions wait"),
+            };
+        for Pending { committer, has_written, .. } in &mut self.pending {
+            let Some(producer) = *committer else { continue };
+            let verdict =
+                |topic: &&Arc<str>| ((*topic).clone(), writers.contains(&((*topic).clone(), producer)));
+            has_written.extend(topics.iter().map(verdict));
+        }
+    }
+
+    async fn copy(&mut self, due: Due<'_>, may_lower: bool) -> Result<(), Failure> {
         let (standby, link, groups) =
             (&self.standby, &self.standby.link, Vec::from_iter(due.keys().cloned()));
         // Every commit reaches the active cluster first, so in this order none is undone.
@@ -223,7 +275,10 @@ impl Runner {
             for (log, noted) in logs {
                 let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
                 let Some(present) = present.filter(|_| link.awaits_commits(&log)) else { continue };
-                if let Some(commit) = self.change(&plan, &log, [noted.unwrap_or(present), present], found)? {
+                let wanted = noted.unwrap_or(present);
+                if let Some(commit) =
+                    self.change(&plan, &log, (wanted, found), may_lower && wanted == present)?
+                {
                     changed.entry(group.clone()).or_default().insert(log, commit);
                 }
             }
@@ -263,13 +318,13 @@ impl Runner {
         outcome.map_err(|fault| Failure(fault, true))
     }
 
-    /// What the standby needs for the `wanted` commit. An outdated one only replaces a lower one.
+    /// What the standby needs for the `wanted` commit. An outdated one may only replace a lower one.
     fn change(
         &self,
         plan: &Plan<'_>,
         key: &TopicPartition,
-        [wanted, present]: [&Commit; 2],
-        found: Option<&Commit>,
+        (wanted, found): (&Commit, Option<&Commit>),
+        may_lower: bool,
     ) -> Result<Option<Commit>, Failure> {
         let (link, log) = (&self.standby.link, self.standby.link.log(key));
         let is_copied = || {
@@ -281,7 +336,7 @@ impl Runner {
                 true,
             ));
         }
-        if wanted != present
+        if !may_lower
             && found.and_then(|found| position(&log, &link.target, found))
                 >= position(&log, &link.source, wanted)
         {

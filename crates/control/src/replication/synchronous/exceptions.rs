@@ -1,6 +1,6 @@
 //! Takes topics without a usable copy out of sync before answers wait for them in vain, and takes them back in.
 
-use super::{Standby, until};
+use super::{Standby, membership::Source, until};
 use crate::replication::link::{Link, Vote};
 use pointsman_core::{
     Now, TopicPartition,
@@ -55,11 +55,15 @@ pub(super) async fn run(standby: Standby) {
         }
         let found = copies.iter().filter(|copy| copy.flaw > Some(Flaw::Commits) && link.covers(&copy.topic));
         keep(&mut flawed, found.map(|copy| &copy.topic), now);
-        keep(
-            &mut well,
-            standby.present().unprotected.keys().filter(|topic| !flawed.contains_key(*topic)),
-            now,
-        );
+        let (present, mut sound) = (standby.present(), Vec::new());
+        for topic in present.unprotected.keys() {
+            let only_lags = || copies.iter().any(|copy| copy.topic == *topic && copy.flaw == Some(Flaw::Lag));
+            let may_wait = present.topic_trial_skips_transactions();
+            if !flawed.contains_key(topic) || (may_wait && only_lags() && standby.has_stable(topic).await) {
+                sound.push(topic);
+            }
+        }
+        keep(&mut well, sound.into_iter(), now);
         // While the active cluster is silent no copy can begin, and a failover needs each topic that is in sync.
         let answered = link.source.cluster.ends.polled().filter(|_| link.is_awaited()).unwrap_or(now);
         let due = flawed.iter().filter(|(topic, _)| link.awaits(topic));
@@ -100,6 +104,18 @@ impl Standby {
             }
         });
         lacking.map(|(log, ..)| self.reason(&log, "its copy has not caught up"))
+    }
+
+    /// Whether the copy of a topic lacks only what open transactions hold back.
+    async fn has_stable(&self, topic: &Arc<str>) -> bool {
+        let (link, all) = (&self.link, (topic.clone(), 0)..(topic.clone(), i32::MAX));
+        let ends = Option::<Vec<_>>::from_iter(link.partitions().range(all).map(|(log, known)| {
+            Some((log.clone(), link.whole_place(log)?.number(link.end_of_copy(log, Some(known))?)))
+        }));
+        let Some(ends) = ends else { return false };
+        let sources = self.ask_sources(ends.clone()).await;
+        ends.iter()
+            .all(|(log, end)| matches!(sources.get(log), Some(Source::Stable(stable)) if stable <= end))
     }
 
     /// All instances wait for these topics again, and then each standby gets what they have answered before.

@@ -33,7 +33,7 @@ const CHECKS: u32 = 4;
 
 /// What the active cluster answers when it is asked for records that somebody waits for.
 #[derive(Clone, Copy)]
-enum Source {
+pub(super) enum Source {
     /// With the number of its last stable offset, or for a journal of its end.
     Stable(i64),
     /// It is alive, but the copier's quota is used up.
@@ -92,7 +92,9 @@ pub(super) async fn time_waits(standby: Standby) {
         waits.retain(|of, (wanted, _)| {
             is_awaited && marks.copied(of) < wanted.number && !link.is_excepted(&of.0.0)
         });
-        let sources = standby.ask_sources(&waits).await;
+        let sources = standby
+            .ask_sources(waits.iter().map(|(of, (wanted, _))| (of.0.clone(), wanted.number)).collect())
+            .await;
         waits.retain(|of, (wanted, checks)| {
             *checks += 1;
             sources.get(&of.0).is_some_and(|source| match source {
@@ -183,9 +185,10 @@ impl Standby {
             if !self.present().trial_skips_transactions() {
                 continue;
             }
-            let waits =
-                BTreeMap::from_iter(self.marks.wanted().into_iter().map(|(of, wanted)| (of, (wanted, 0))));
-            let sources = self.ask_sources(&waits).await;
+            let waits = self.marks.wanted();
+            let sources = self
+                .ask_sources(waits.iter().map(|(of, wanted)| (of.0.clone(), wanted.number)).collect())
+                .await;
             let is_held_back = |of: &PartitionId| match sources.get(&of.0) {
                 Some(Source::Stable(stable)) => self.marks.copied(of) >= *stable,
                 _ => false,
@@ -208,17 +211,17 @@ impl Standby {
     }
 
     /// Leaves out the partitions for which the active cluster does not answer now, or lacks what is wanted.
-    async fn ask_sources(
+    pub(super) async fn ask_sources(
         &self,
-        waits: &BTreeMap<PartitionId, (Wanted, u32)>,
+        numbers: Vec<(TopicPartition, i64)>,
     ) -> BTreeMap<TopicPartition, Source> {
         let (link, mut led, mut reads) = (&self.link, BTreeMap::<i32, Vec<_>>::new(), JoinSet::new());
-        for ((log @ (topic, index), _), (wanted, _)) in waits {
+        for (log @ (topic, index), number) in &numbers {
             let start = link.source.cluster.ends.start(topic, *index).unwrap_or(0);
             if let Ok(node) = link.source.leader(log) {
                 led.entry(node)
                     .or_default()
-                    .push((log.clone(), link.log(log).open().offset(wanted.number).max(start)));
+                    .push((log.clone(), link.log(log).open().offset(*number).max(start)));
             }
         }
         for (node, wanted) in led {

@@ -25,8 +25,8 @@ use std::{
 const IN_FLIGHT_MS: i64 = 600_000;
 /// How long after a switch an unknown producer's transaction may seem to be written, and still count as a client's.
 const SKEW_MS: i64 = 5_000;
-/// Producers resend their batches among so many first records after a failover.
-const RESENT_WITHIN: usize = 100_000;
+/// Producers resend their batches among so many first records after a switch.
+pub(in crate::log) const RESENT_WITHIN: usize = 100_000;
 
 /// What is known of such a tail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub struct ForeignTail {
     pub compared: i64,
     /// When clients left the standby, in Unix time.
     pub left_ms: i64,
+    /// The tail begins within 100,000 offsets after that switch, and this is its first pass. That needs no clock.
+    pub follows_switch: bool,
     /// Which batches from before that time are owed to nobody.
     pub discards: Discards,
 }
@@ -97,6 +99,13 @@ struct Note {
     may_be_void: bool,
     /// The log has it, or a newer value of its key.
     is_covered: bool,
+}
+
+impl Note {
+    /// Whether the network may have delayed it, and its producer resent it. Without idempotence only an equal record shows that.
+    fn may_be_stray(&self, follows_switch: bool) -> bool {
+        self.is_clients || (follows_switch && self.producer < 0)
+    }
 }
 
 impl ForeignRecords {
@@ -174,7 +183,9 @@ impl ForeignRecords {
         let concerns = |at: usize| !run::is_foreign(producer) || Run::is_of_copier(notes[at].producer);
         // Two producers can write equal records, so a client's counts only for one that it may have resent.
         let may_be_any = Run::is_of_copier(producer) || self.tail.discards == Discards::Everything;
-        let is_equal = |at: usize| records[at].is(record) && concerns(at) && (may_be_any || notes[at].is_old);
+        let follows_switch = self.tail.follows_switch;
+        let may_be_resent = |note: &Note| may_be_any || note.is_old || note.may_be_stray(follows_switch);
+        let is_equal = |at: usize| records[at].is(record) && concerns(at) && may_be_resent(&notes[at]);
         let equal = self.unseen.get_mut(&(record.timestamp, crc32c(record.content)));
         let equal = equal.and_then(|all| all.pop_front_if(|at| is_equal(*at) && Rule::Stray.holds()));
         let replaced = record.key().and_then(|key| self.keys.get(key).copied()).filter(|at| {
@@ -275,7 +286,7 @@ impl Owed for ForeignRecords {
     /// A batch that the network has delayed was resent right after the switch.
     fn compared_from(&self, term_start: i64) -> i64 {
         let in_flight = self.tail.left_ms.saturating_sub(IN_FLIGHT_MS)..self.tail.left_ms;
-        let may_be_stray = self.notes.iter().any(|note| note.is_clients)
+        let may_be_stray = self.notes.iter().any(|note| note.may_be_stray(self.tail.follows_switch))
             || self.read.records.iter().any(|late| in_flight.contains(&late.timestamp));
         if may_be_stray { term_start.min(self.tail.shared) } else { self.tail.compared }
     }

@@ -22,6 +22,7 @@ pub use expired::ExpiredTombstones;
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
 pub use fillers::{is_filler, without_fillers};
 pub(crate) use fillers::{lone_marker, shown_within};
+pub(super) use foreign::RESENT_WITHIN;
 pub use foreign::{Discards, ForeignRecords, ForeignTail};
 pub use late::{LateRecords, Owed, Writer};
 pub use origins::{Origin, Origins};

@@ -34,6 +34,7 @@ impl Facts {
         }
         let released = Self { log: self.log.trimmed(standby, &(0..0)), ..self.clone() };
         Ok(Step::Store {
+            former: Vec::new(),
             places: Some(released.first_places(&Places::none(standby))),
             kept: 0..0,
             cause: None,

@@ -197,7 +197,7 @@ impl Comparison<'_> {
             }
             next = probe.batch.map_or(next, |(header, _)| header.last_offset()) + 1;
             if next >= facts.target.end {
-                return Ok(Some(facts.continued(places, places.end(valid), None)));
+                return Ok(Some(facts.repeated(places, places.end(valid), places.end(first), None)));
             }
         }
         Ok(None)

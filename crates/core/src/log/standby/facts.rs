@@ -181,12 +181,23 @@ impl Facts {
     }
 
     pub(super) fn store(&self, places: Places, cause: Option<Cause>) -> Step {
-        Step::Store { places: Some(places), kept: self.target.clone(), cause }
+        Step::Store { places: Some(places), kept: self.target.clone(), former: Vec::new(), cause }
     }
 
     /// A new place at the standby's end. The copy is right before the number `valid`.
     pub(super) fn continued(&self, places: &Places, valid: i64, cause: Option<Cause>) -> Step {
         self.store(places.continued(valid, self.rest(valid).first, &self.target), cause)
+    }
+
+    /// The same, but the new place goes back to the number `from`.
+    pub(super) fn repeated(&self, places: &Places, from: i64, valid: i64, cause: Option<Cause>) -> Step {
+        let (kept, former) = (self.target.clone(), places.within(from..valid));
+        Step::Store {
+            places: Some(places.continued(from, self.rest(from).first, &kept)),
+            kept,
+            former,
+            cause,
+        }
     }
 
     /// Hides the copy so far, and begins a first copy.
@@ -203,7 +214,7 @@ impl Facts {
         let has_span = self.log.end_on(self.standby).is_some() && Rule::ScatteredPlaces.holds();
         let cause = Some(Cause::Halt(why));
         match self.places().filter(|_| has_span) {
-            None => Step::Store { places: after, kept: self.target.clone(), cause },
+            None => Step::Store { places: after, kept: self.target.clone(), former: Vec::new(), cause },
             Some(places) if places.is_whole => self.store(places.partial(), cause),
             Some(_) => Step::Halt(why),
         }

@@ -10,7 +10,7 @@ use crate::{
     limits::COPY_QUIET,
     log::{
         Places, Span, Stage,
-        copy::{Discards, ForeignTail},
+        copy::{Discards, ForeignTail, RESENT_WITHIN},
     },
 };
 use pointsman_wire::crc::crc32c;
@@ -96,6 +96,7 @@ impl Facts {
                 shared: from,
                 compared: self.memory.delivered.log_end.unwrap_or(from),
                 left_ms: self.left_ms.unwrap_or(i64::MIN),
+                follows_switch: self.follows_switch(from),
                 discards: match (places.is_void(), self.is_synchronous) {
                     (true, _) => Discards::Everything,
                     (false, true) => Discards::Transactions,
@@ -108,6 +109,12 @@ impl Facts {
             tail,
             is_table: self.current_policy()?.tombstones.is_some() || self.is_table,
         })
+    }
+
+    fn follows_switch(&self, from: i64) -> bool {
+        let is_near =
+            usize::try_from(from - self.log.open().first).ok().is_none_or(|count| count < RESENT_WITHIN);
+        is_near && self.left_ms.is_some() && self.memory.passes == 0
     }
 
     /// Whether compaction may remove a value in favour of a hidden one.
@@ -132,15 +139,15 @@ impl Facts {
         if self.is_spoilt(places, valid)? || (!places.is_whole && (places.is_void() || lacks_spans())) {
             return Ok(self.anew(cause));
         }
-        // A table repeats the records that a hidden one could replace. Its history stays protected meanwhile.
-        let valid = match self.memory.delivered.matched_from {
+        // A table repeats the records that a hidden one could replace. A failover meanwhile takes them from their former place.
+        let from = match self.memory.delivered.matched_from {
             None => valid,
             Some(from) if places.is_whole && self.has_tombstones_from(from)? => valid.min(from),
             Some(_) => return Ok(self.anew(cause)),
         };
-        Ok(match self.history(places, valid)? {
+        Ok(match self.history(places, from)? {
             History::Lost => self.anew(Some(Cause::History)),
-            History::Whole | History::Short(_) => self.continued(places, valid, cause),
+            History::Whole | History::Short(_) => self.repeated(places, from, valid, cause),
         })
     }
 }

@@ -15,6 +15,8 @@ pub enum Step {
         places: Option<Places>,
         /// The offsets of the standby that its spans keep.
         kept: Range<i64>,
+        /// The right copies so far, if the new place may repeat some of them.
+        former: Vec<Span>,
         /// What an operator should know.
         cause: Option<Cause>,
     },

@@ -116,15 +116,32 @@ impl Synchronous {
         self.copy.synchronous.refuses && (self.in_sync.is_empty() || self.unprotected.contains_key(topic))
     }
 
-    /// Whether open transactions may go on although writes are refused. A standby that joins waits for the end of some of them.
-    /// Their commits are still not acknowledged.
+    /// The unprotected topics, if that makes it refuse their writes.
+    pub fn refused_topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.unprotected.keys().filter(|_| self.copy.synchronous.refuses)
+    }
+
+    /// Whether open transactions may go on although writes are refused. A standby that joins waits for the end of some of them, and
+    /// without a journal so does a topic. Their commits are still not acknowledged.
     pub fn lets_transactions_end(&self) -> bool {
-        self.in_sync.is_empty() && !self.awaited.is_empty()
+        (self.in_sync.is_empty() && !self.awaited.is_empty())
+            || (!self.has_journal() && self.unprotected.values().any(|is_awaited| *is_awaited))
+    }
+
+    /// Whether a batch of a transaction passes although its topic [is refused](Self::refuses_topic). With a journal a commit waits only
+    /// for its own note, so it could not wait for an unprotected topic.
+    pub fn spares_transactions_in(&self, topic: &str) -> bool {
+        self.lets_transactions_end() && !(self.has_journal() && self.unprotected.contains_key(topic))
     }
 
     /// Whether a standby may begin to join without the records that open transactions hold back. Those transactions go on only once it joins.
     pub fn trial_skips_transactions(&self) -> bool {
         self.refuses() && !self.has_journal()
+    }
+
+    /// The same for a topic.
+    pub fn topic_trial_skips_transactions(&self) -> bool {
+        self.copy.synchronous.refuses && !self.has_journal()
     }
 
     /// The marks of the standbys that answers wait for.

@@ -8,6 +8,7 @@
 //! | a cluster's id | topic | the topic's id, in 32 hex digits |
 //! | [`REPLAYS`] | [`BEGUN`], [`ACCEPTED`] | JSON |
 //! | [`WAITING`] | topic | `cluster` |
+//! | [`REPEATS`] | topic | JSON |
 //! | [`CORRECTIONS`] | group | JSON |
 //! | [`SETTLED`] | topic | `term,standby,…` |
 //! | [`HANDOVER`] | [`TERM`], [`UNPROTECTED`] | `term`, nothing |
@@ -35,6 +36,7 @@ use uuid::Uuid;
 
 const REPLAYS: u16 = 0x7fe0;
 const WAITING: u16 = 0x7fe1;
+const REPEATS: u16 = 0x7fe2;
 const CORRECTIONS: u16 = 0x7ff0;
 const SETTLED: u16 = 0x7ff1;
 const HANDOVER: u16 = 0x7ffc;
@@ -95,6 +97,7 @@ impl Serialize for Topics {
             last_deletions,
             orphans,
             waiting,
+            repeats,
             handover,
             replays,
             corrections,
@@ -104,6 +107,7 @@ impl Serialize for Topics {
         let fixed = [
             (REPLAYS, replays.as_ref().map(Section::of_replays)),
             (WAITING, waiting.0.as_ref().map(Section::new)),
+            (REPEATS, (!repeats.is_empty()).then(|| Section::new(repeats))),
             (CORRECTIONS, corrections.0.as_ref().map(Section::new)),
             (SETTLED, settled.0.as_ref().map(Section::new)),
             (HANDOVER, handover.as_ref().map(Section::of_handover)),
@@ -149,6 +153,7 @@ fn read_section(topics: &mut Topics, id: u16, mut texts: Texts) -> Result<(), St
             topics.handover = Some(Handover { term, had_unprotected, unknown: texts });
         }
         WAITING => topics.waiting = ByName(Some(read_all(texts, "waiting topic")?)),
+        REPEATS => topics.repeats = read_all(texts, "repeats of topic")?,
         CORRECTIONS => topics.corrections = ByName(Some(read_all(texts, "corrections of group")?)),
         SETTLED => topics.settled = ByName(Some(read_all(texts, "settled commits of topic")?)),
         ORPHANS => topics.orphans = ByName(Some(read_all(texts, "orphaned topic")?)),

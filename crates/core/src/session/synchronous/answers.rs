@@ -134,6 +134,7 @@ impl Session {
                     held.job = notes::of_produce(scan, &cx).map(Job::Note);
                     held.needs.retain(|_| held.job.is_none() || Rule::Flush.holds());
                 }
+                held.questions = self.open_questions(&held.needs, &cx);
                 if !entry.is_unordered {
                     held.epochs = held.needs.iter().map(|need| self.leader_epoch(&need.of.0)).collect();
                 }

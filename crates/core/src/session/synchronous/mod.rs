@@ -4,6 +4,7 @@
 //! go on without a standby: at its deadline the client gets an error and retries.
 
 mod answers;
+mod leaders;
 mod manifests;
 mod notes;
 mod replay;
@@ -83,6 +84,8 @@ struct Held {
     needs: Vec<Need>,
     /// Only for idempotent batches: the leader epoch of each need. Under a later leader its number can be that of another record.
     epochs: Vec<i32>,
+    /// Until their answers have come, the marks may be those of a former leader.
+    questions: Vec<leaders::Question>,
     /// A Fetch has further records, which it does not wait for.
     has_unstable: bool,
     job: Option<Job>,
@@ -159,6 +162,7 @@ impl Session {
             }
             let Some(held) = &mut entry.held else { return false };
             self.ask_copiers(held);
+            self.ask_leaders(held, out);
             if is_blocked {
                 return true;
             }
@@ -202,6 +206,9 @@ impl Session {
             }
             Some(of) => of,
         };
+        if !held.questions.is_empty() && !synchronous.awaited.is_empty() {
+            return if self.has_lost_question(held) { Outcome::Failed } else { Outcome::Waits };
+        }
         for marks in synchronous.awaited_marks() {
             for (at, need) in held.needs.iter().enumerate() {
                 match &*need.of.0.0 {
@@ -346,6 +353,7 @@ impl Session {
                 let mut needs = held.needs.iter();
                 if key == Some(ApiKey::PRODUCE)
                     && held.job.is_none()
+                    && held.questions.is_empty()
                     && term == Some(held.term + 1)
                     && needs.all(|need| self.has_kept(&need.of.0, need.number))
                 {

@@ -88,9 +88,8 @@ impl Session {
             .filter(|batch| batch.refused.is_none() && may_cover(synchronous, &topics[batch.topic]))
         {
             let topic = topics[batch.topic].name.as_deref().unwrap_or_default();
-            let is_spared = batch.transactional.is_some() && synchronous.lets_transactions_end();
-            if synchronous.refuses_topic(topic) && (!is_spared || synchronous.unprotected.contains_key(topic))
-            {
+            let is_spared = batch.transactional.is_some() && synchronous.spares_transactions_in(topic);
+            if synchronous.refuses_topic(topic) && !is_spared {
                 batch.refused = NonZero::new(NOT_ENOUGH_REPLICAS);
                 super::resent::note_waiting(synchronous, topic, batch.producer, cx);
             }

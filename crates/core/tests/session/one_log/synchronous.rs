@@ -15,6 +15,7 @@ use pointsman_wire::value::{Struct, encode_response};
 use std::sync::Arc;
 
 const PRODUCE: i16 = 0;
+const METADATA: i16 = 3;
 const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
 
 /// Answers wait for the primary, which copies nothing.
@@ -27,6 +28,18 @@ pub(crate) fn protect(rig: &mut Rig) {
 fn marks(rig: &Rig) -> Arc<Marks> {
     let synchronous = rig.one_log.as_ref().and_then(|one_log| one_log.synchronous.as_ref());
     synchronous.expect("it is protected").marks[&PRIMARY].clone()
+}
+
+/// Answers the question that follows the first acknowledgement of `orders` on a connection.
+pub(crate) fn name_epoch(rig: &mut Rig, epoch: i32) {
+    let question = rig.sent_one();
+    assert_eq!(question.key, METADATA);
+    let leader = |(index, node): (i32, i32)| {
+        Struct::new().with("PartitionIndex", index).with("LeaderId", node).with("LeaderEpoch", epoch)
+    };
+    let partitions = Vec::from_iter((0..).zip([2, 1, 2]).map(leader));
+    let topic = Struct::new().with("Name", "orders").with("Partitions", partitions);
+    rig.answer(&question, &Struct::new().with("Topics", vec![topic]));
 }
 
 /// A Produce in flight, and the broker's acknowledgement.
@@ -87,6 +100,7 @@ fn a_mark_from_before_an_election_counts_only_after_a_check() {
     marks.note_check(&partition, 4);
 
     rig.answer(&sent, &answer);
+    name_epoch(&mut rig, 5);
 
     assert_eq!(rig.raw_replies().len(), 0);
     marks.note_check(&partition, 5);
@@ -102,6 +116,7 @@ fn an_acknowledgement_that_waits_over_an_election_becomes_an_error() {
     let (marks, partition) =
         (&synchronous.marks[&PRIMARY], (("orders".into(), 0), uuid::Uuid::from_u128(0xb1)));
     rig.answer(&sent, &answer);
+    name_epoch(&mut rig, 5);
     assert_eq!(rig.raw_replies().len(), 0);
 
     let elected = observation("secondary", vec![topic("orders", 0xb1, &[1, 1, 2], 6)]);
@@ -120,6 +135,7 @@ fn an_instance_that_has_missed_an_election_checks_the_copy_of_another_one() {
     marks.set(&partition, 1_000_000, false);
 
     rig.answer(&sent, &answer);
+    name_epoch(&mut rig, 5);
 
     assert_eq!(rig.raw_replies().len(), 0);
     marks.note_check(&partition, 5);
@@ -139,6 +155,7 @@ fn the_mark_of_a_deleted_topic_without_an_id_acknowledges_nothing() {
     rig.one_log.as_ref().expect("one log").pending_deletions.note("orders", &deleted);
 
     rig.answer(&sent, &answer);
+    name_epoch(&mut rig, 5);
 
     assert_eq!(rig.raw_replies().len(), 0);
     change(&mut rig, |one_log| {
@@ -147,4 +164,47 @@ fn the_mark_of_a_deleted_topic_without_an_id_acknowledges_nothing() {
     marks(&rig).set(&(("orders".into(), 0), uuid::Uuid::from_u64_pair(0, 9)), 1_000_000, true);
     rig.tick();
     assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, 0)]);
+}
+
+/// The broker has acknowledged a batch, and the marks of epoch 5 cover it.
+fn covered() -> Rig {
+    let (mut rig, sent, answer) = produced(9);
+    let partition = (("orders".into(), 0), uuid::Uuid::from_u128(0xb1));
+    marks(&rig).set(&partition, 1_000_000, true);
+    marks(&rig).note_check(&partition, 5);
+    rig.answer(&sent, &answer);
+    rig
+}
+
+#[test]
+fn a_leader_that_has_restarted_unseen_is_not_covered_by_the_former_marks() {
+    let mut rig = covered();
+
+    name_epoch(&mut rig, 7);
+
+    assert_eq!(rig.raw_replies().len(), 0);
+}
+
+#[test]
+fn a_connection_asks_for_the_epochs_of_a_topic_once() {
+    let mut rig = covered();
+    name_epoch(&mut rig, 5);
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, 0)]);
+
+    rig.ask(PRODUCE, 9, &produce(ONE, -1, None));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &good(&sent));
+
+    assert_eq!((errors(PRODUCE, &rig.reply()), rig.sent().len()), (vec![code("orders", 0, 0)], 0));
+}
+
+#[test]
+fn an_acknowledgement_becomes_an_error_if_its_leader_goes_without_naming_its_epoch() {
+    let mut rig = covered();
+    let question = rig.sent_one();
+
+    rig.fail_at(question.to, 0);
+
+    assert_eq!(errors(PRODUCE, &rig.reply()), [code("orders", 0, NOT_ENOUGH_REPLICAS_AFTER_APPEND)]);
+    assert_eq!(rig.sent().len(), 0);
 }

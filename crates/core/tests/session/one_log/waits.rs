@@ -6,7 +6,7 @@
 #[path = "../../../src/support/search.rs"]
 mod search;
 
-use super::{ONE, PRIMARY, SPANS, after_switch, change};
+use super::{ONE, PRIMARY, SPANS, after_switch, change, synchronous::name_epoch};
 use crate::{
     bodies::good,
     producer_ids::{produce_records, sound},
@@ -15,7 +15,7 @@ use crate::{
 use pointsman_core::{
     cluster::topology::CoordinatorKind,
     config::{CopyConfig, SynchronousConfig},
-    log::synchronous::{Input, Marks, Membership, Synchronous},
+    log::synchronous::{Input, Marks, Membership, Synchronous, TopicInput},
 };
 use pointsman_wire::value::{Struct, Value};
 use search::{Next, explore};
@@ -73,6 +73,7 @@ enum Event {
     Wants(Request),
     Sends(Request, Fate),
     Standby(Input),
+    Topic(TopicInput),
 }
 
 impl World {
@@ -91,6 +92,7 @@ impl World {
                 .filter(|id| self.members.since(*id, Some(SCOPE)).is_some())
                 .collect(),
             awaited,
+            unprotected: self.members.exceptions(),
             ..Synchronous::default()
         }
     }
@@ -109,6 +111,20 @@ impl World {
     fn take(&self, input: Input) -> Option<(Event, Self)> {
         let mut next = self.clone();
         next.members.step(PRIMARY, input, GENERATION).map(|_| (Event::Standby(input), next))
+    }
+
+    fn take_for_topic(&self, input: TopicInput) -> Option<(Event, Self)> {
+        let mut next = self.clone();
+        next.members.step_topic(&"orders".into(), input, GENERATION).map(|_| (Event::Topic(input), next))
+    }
+
+    /// The next step of the transaction's topic back into sync. Without a journal its copy ends at the records of that transaction.
+    fn return_of_topic(&self, view: &Synchronous) -> Option<(Event, Self)> {
+        match view.unprotected.get("orders").filter(|_| !view.in_sync.is_empty())? {
+            false => self.take_for_topic(TopicInput::Await),
+            true if self.has_records && !view.has_journal() => None,
+            true => self.take_for_topic(TopicInput::CaughtUp(GENERATION)),
+        }
     }
 
     fn send(&self, request: Request, fate: Fate) -> (Event, Self) {
@@ -135,7 +151,11 @@ impl World {
             false => Input::CaughtUp { generation: GENERATION, now_ms: 0 },
         };
         steps.extend(self.take(input).filter(|_| self.has_caught_up(view)));
-        Next { is_goal: !view.in_sync.is_empty() && self.pending.is_none(), steps, faults }
+        steps.extend(self.return_of_topic(view));
+        let behind = TopicInput::Behind { publishes_first: false };
+        faults.extend(self.take_for_topic(behind).filter(|_| !view.in_sync.is_empty()));
+        let is_protected = !view.in_sync.is_empty() && view.unprotected.is_empty();
+        Next { is_goal: is_protected && self.pending.is_none(), steps, faults }
     }
 }
 
@@ -189,6 +209,9 @@ impl Request {
             _ => Struct::new(),
         };
         rig.answer(&sent, &answer);
+        if !rig.sent_nodes().is_empty() {
+            name_epoch(&mut rig, 5);
+        }
         copy_everything(&marks);
         rig.tick();
         let has_succeeded = rig.replies().pop().is_some_and(|reply| !has_error(&reply.body));
@@ -228,7 +251,7 @@ fn search(settings: Settings, bend: impl Fn(Request, &Synchronous, Fate) -> Fate
 }
 
 #[test]
-fn a_standby_that_is_well_returns_without_the_timeout_of_a_transaction() {
+fn a_standby_or_topic_that_is_well_returns_without_the_timeout_of_a_transaction() {
     for (refuses, has_journal) in [(false, false), (false, true), (true, true), (true, false)] {
         let settings = Settings { refuses, has_journal };
 

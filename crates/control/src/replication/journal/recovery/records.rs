@@ -80,6 +80,7 @@ pub(super) async fn find(link: &Link, journal: &Journal) -> Result<(Rests, Vec<C
             before,
             kept: 0..OPEN,
             after: Some(after),
+            repeat: None,
         });
     }
     Ok((rests, changes))

@@ -4,8 +4,15 @@ use super::*;
 use crate::log::{ClusterId, Span};
 
 /// Clients have left its cluster at the time 100.
-const VOID: ForeignTail =
-    ForeignTail { tag: 1, first: 0, shared: 0, compared: 0, left_ms: 100, discards: Discards::Everything };
+const VOID: ForeignTail = ForeignTail {
+    tag: 1,
+    first: 0,
+    shared: 0,
+    compared: 0,
+    left_ms: 100,
+    follows_switch: false,
+    discards: Discards::Everything,
+};
 
 #[test]
 fn a_write_behind_a_pass_shows_that_earlier_records_are_direct() {
@@ -97,4 +104,18 @@ fn an_earlier_value_of_the_log_replaces_no_direct_one_with_an_event_time_before_
     pass.add(&value(b'a', 7, 90).batches().unwrap()[0]).unwrap();
 
     assert!(is_due_after(pass, 9, 80));
+}
+
+#[test]
+fn an_equal_record_replaces_one_without_idempotence_only_right_after_a_switch() {
+    let span = |first, cluster| Span { first, cluster, real: 0, end: 1, since: 0, is_dropped: false };
+    let due = [(true, -1), (false, -1), (true, 7)].map(|(follows_switch, producer)| {
+        let tail = ForeignTail { first: 10, shared: 10, follows_switch, discards: Discards::Nothing, ..VOID };
+        let mut pass = ForeignRecords::new(span(10, ClusterId(0)), tail, false);
+        pass.add(&value(b'a', producer, 900).batches().unwrap()[0]).unwrap();
+        pass.compare(&value(b'a', -1, 900).batches().unwrap()[0], &span(5, ClusterId(1))).unwrap();
+        pass.count()
+    });
+
+    assert_eq!(due, [0, 1, 1]);
 }
