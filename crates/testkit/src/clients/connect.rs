@@ -95,6 +95,14 @@ impl Worker {
         Err(format!("{code}, the task of {name} is {state}: {}", causes.join("\n")))
     }
 
+    /// Ends the first task of a connector, and starts another one.
+    pub(crate) fn restart_task(&self, name: &str) -> Result<(), String> {
+        match self.ask("POST", &format!("/connectors/{name}/tasks/0/restart"), "")? {
+            (200..300, _) => Ok(()),
+            (code, body) => Err(format!("{code} to the restart of {name}: {body}")),
+        }
+    }
+
     /// Shuts it down in order, so that its tasks commit their offsets.
     pub(crate) fn stop(mut self) -> Result<(), String> {
         self.process.terminate();

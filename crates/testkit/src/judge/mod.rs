@@ -191,6 +191,8 @@ pub struct Reader {
     pub starts_at_end: bool,
     /// For such a reader: when it had read of every partition, if that is known. It then needs all records from this time on.
     pub positioned_at: Option<Duration>,
+    /// It is a share group. That may get records again and in any order, and sees the offsets of the active cluster.
+    pub is_queue: bool,
     /// How much of the topic it reads.
     pub extent: Extent,
     /// The number of partitions when it started. Libraries take minutes to notice further ones.

@@ -42,6 +42,10 @@ pub(super) fn judge<'a>(evidence: &'a Evidence<'a>, reader: &'a Reader, all: &mu
         if evidence.topic.custody.is_deleted(reader, read) {
             replay.verdict.add(Kind::DeletedRead, || read.text());
         }
+        if reader.is_queue {
+            replay.take_from_queue(read);
+            continue;
+        }
         let other = *all.ids.entry((read.partition, read.epoch, read.offset)).or_insert(&read.id);
         let is_truncated = |id: &str| evidence.truncations(id, Effect::OffsetsAgain).next().is_some();
         if other != read.id && !is_truncated(other) && !is_truncated(&read.id) {
@@ -78,6 +82,14 @@ impl<'a> Replay<'a> {
             }
             _ if self.has(write) => self.verdict.add(Kind::Repeated, || read.text()),
             _ => {}
+        }
+    }
+
+    fn take_from_queue(&mut self, read: &'a Read) {
+        if !self.evidence.written.contains_key(&*read.id) {
+            self.verdict.add(Kind::NeverWritten, || read.text());
+        } else if self.seen.insert(&read.id, read).is_some() {
+            self.verdict.add(Kind::Repeated, || read.text());
         }
     }
 

@@ -498,3 +498,14 @@ fn a_late_record_gets_one_new_offset() {
     assert_eq!(day(&[0]).found(), []);
     assert_eq!(day(&[0, 0]).reader(|r| r.reads[1].offset = 1).found(), [Duplicate]);
 }
+
+#[test]
+fn a_queue_may_repeat_and_reorder_records_but_skips_none() {
+    let kinds = |reads: &[u64]| {
+        let mut day = log("aaa", reads);
+        day.topics[0].readers[0].is_queue = true;
+        Vec::from_iter(day.judge().into_iter().flat_map(|verdict| verdict.findings.into_keys()))
+    };
+
+    assert_eq!([kinds(&[2, 0, 1, 0]), kinds(&[0, 2])], [[Repeated], [Unconsumed]]);
+}

@@ -17,6 +17,7 @@ import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
@@ -89,6 +90,7 @@ public final class Day {
                 case "update" -> produce(true);
                 case "transact" -> transact();
                 case "consume" -> consume();
+                case "share" -> share();
                 case "inventory" -> inventory();
                 default -> administer(op);
             }
@@ -201,6 +203,19 @@ public final class Day {
                     continue;
                 }
                 consumer.poll(Duration.ofMillis(500)).forEach(this::print);
+            }
+        }
+    }
+
+    /** Each poll acknowledges the records of the one before. */
+    private void share() throws InterruptedException {
+        settings.put("group.id", spec.get("group").asText());
+        try (var consumer = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of(topic));
+            while (!stop.await(paused ? 20 : 0, TimeUnit.MILLISECONDS)) {
+                if (!paused) {
+                    consumer.poll(Duration.ofMillis(500)).forEach(this::print);
+                }
             }
         }
     }

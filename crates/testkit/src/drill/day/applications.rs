@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::journal::{Journal, poll};
 use super::jvm::Jvm;
-use super::options::Options;
+use super::options::{Further, Options};
 use super::records::{self, Content};
 use super::sites::{self, Sites};
-use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
+use crate::clients::{self, ClientKind, Driver, DriverSpec, Event, Mode, Program, install};
 use crate::judge::{self, Announcement, Copied, Custody, Day, Group, Incident, Kind, Network};
 use crate::sites::{Node, Site};
 
@@ -24,6 +24,9 @@ const GROUP: Group =
 
 /// In the name of a producer that bypasses Pointsman.
 pub(super) const DIRECT: &str = ".direct.";
+
+/// The role of a member of a share group, at the end of its name.
+pub(super) const SHARE: &str = "share";
 
 pub(super) struct Applications<'a> {
     options: &'a Options,
@@ -66,6 +69,9 @@ impl<'a> Applications<'a> {
     pub(super) fn install(options: &Options) -> Result<(), String> {
         let mut libraries = options.libraries.iter().chain(&options.transactional);
         libraries.try_for_each(|library| install(*library).map(drop))?;
+        if options.further.contains(&Further::Spark) {
+            clients::spark()?;
+        }
         Jvm::install().map(drop)
     }
 
@@ -130,8 +136,8 @@ impl<'a> Applications<'a> {
         library: ClientKind,
         mut spec: DriverSpec,
     ) -> Result<(), String> {
-        let topic = self.topics.iter().rposition(|(name, ..)| *name == spec.topic).ok_or("unknown topic")?;
-        let op = match (spec.mode, self.topics[topic].1) {
+        let op = match (spec.mode, self.topics[self.topic_of(&spec)?].1) {
+            _ if is_queue(&spec) => "share",
             (Mode::Consume, Content::Transactions | Content::Attempts) => {
                 spec.settings.insert("isolation.level".to_owned(), "read_committed".to_owned());
                 "consume"
@@ -156,6 +162,7 @@ impl<'a> Applications<'a> {
                 Some(site.map_or_else(start, |site| sites::on(sites, Node::Clients(site), start))?)
             }
         };
+        let topic = self.topic_of(&spec)?;
         self.clients.push(Client {
             library,
             spec,
@@ -167,6 +174,37 @@ impl<'a> Applications<'a> {
             closed: None,
         });
         Ok(())
+    }
+
+    /// Starts a reader that is built on Java's library.
+    pub(super) fn start_program(&mut self, program: &Program, spec: DriverSpec) -> Result<(), String> {
+        let (library, topic, started) = (ClientKind::Java, self.topic_of(&spec)?, self.journal.clock.now());
+        let driver = Some(Driver::start(program, &spec)?);
+        self.clients.push(Client {
+            library,
+            spec,
+            topic,
+            site: None,
+            driver,
+            started,
+            rewound: None,
+            closed: None,
+        });
+        Ok(())
+    }
+
+    fn topic_of(&self, spec: &DriverSpec) -> Result<usize, &'static str> {
+        self.topics.iter().rposition(|(name, ..)| *name == spec.topic).ok_or("unknown topic")
+    }
+
+    /// When a reader first got a record that was sent after this time.
+    pub(super) fn first_read_since(&self, reader: &str, since: Duration) -> Option<Duration> {
+        let reader = self.clients.iter().find(|client| client.spec.client == reader)?;
+        let day = self.history_of(|client| client.topic == reader.topic && !client.is_reader());
+        let writes = day.topics[reader.topic].writers.iter().flat_map(|writer| &writer.writes);
+        let new = BTreeSet::from_iter(writes.filter(|write| write.sent > since).map(|write| &write.id));
+        let reads = records::reads(&self.events(reader), self.journal.clock);
+        reads.iter().find(|read| new.contains(&read.id)).map(|read| read.at)
     }
 
     /// Waits until every client has written or read a record.
@@ -311,7 +349,9 @@ impl<'a> Applications<'a> {
                     name,
                     site: client.site,
                     started: client.started,
-                    starts_at_end: client.spec.settings.values().any(|value| value == "latest"),
+                    starts_at_end: is_queue(&client.spec)
+                        || client.spec.settings.values().any(|value| value == "latest"),
+                    is_queue: is_queue(&client.spec),
                     partitions: client.spec.partitions,
                     rewound: client.rewound,
                     group: (!client.spec.group.is_empty()).then_some(GROUP),
@@ -395,6 +435,10 @@ impl Client {
 pub(super) fn steady_role(client: &str) -> Option<&'static str> {
     let role = client.strip_prefix("orders-")?.split_once('.')?.1.split('_').next()?;
     ["producer", "group", "kip-848", "assign"].into_iter().find(|steady| *steady == role)
+}
+
+fn is_queue(spec: &DriverSpec) -> bool {
+    spec.client.ends_with(SHARE)
 }
 
 fn is_done(events: &[Event]) -> bool {

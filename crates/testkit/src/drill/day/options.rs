@@ -65,6 +65,12 @@ cargo xtask drill day [options]
   --outage SECONDS      how long the events etcd, busy, slow-broker and idle last, default 20
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs. Java always runs
   --transactions A,B    of java, java-3.9, librdkafka, franz: each has a transactional producer and a group on one topic, which migrates
+  --applications A,B    further ones, without logins, sites and a mesh:
+                          static   groups with group.instance.id, in both protocols; java and librdkafka
+                          share    a share group with Kafka's defaults
+                          connect  a source task of Kafka Connect, which restarts after each event
+                          spark    two queries of Spark Structured Streaming, one with maxOffsetsPerTrigger=1000. Each has
+                                   30 s for a new record after lose. The first use downloads Spark
   --rate N              records per second of each producer, default 5
   --brokers N           in each cluster, default 1
   --patience SECONDS    how long a command or a client may take to succeed, default 90
@@ -84,6 +90,29 @@ const REAUTHENTICATING: [ClientKind; 3] = [Java, Librdkafka, Franz];
 const ROUND: Duration = Duration::from_secs(90);
 const HOUR: Duration = Duration::from_secs(3600);
 
+/// An item of `--applications`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Further {
+    Static,
+    Share,
+    Connect,
+    Spark,
+}
+
+impl std::str::FromStr for Further {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        match name {
+            "static" => Ok(Self::Static),
+            "share" => Ok(Self::Share),
+            "connect" => Ok(Self::Connect),
+            "spark" => Ok(Self::Spark),
+            _ => Err("expected static, share, connect or spark"),
+        }
+    }
+}
+
 /// The options of the drill. [`USAGE`] explains them.
 #[derive(Debug)]
 pub struct Options {
@@ -97,6 +126,7 @@ pub struct Options {
     pub(super) events: Option<Vec<Event>>,
     pub(super) libraries: Vec<ClientKind>,
     pub(super) transactional: Vec<ClientKind>,
+    pub(super) further: Vec<Further>,
     pub(super) without: Option<String>,
     pub(super) rate: u32,
     pub(super) brokers: usize,
@@ -124,6 +154,7 @@ impl Options {
             events: None,
             libraries: LIBRARIES.to_vec(),
             transactional: Vec::new(),
+            further: Vec::new(),
             without: None,
             rate: 5,
             brokers: 1,
@@ -150,6 +181,7 @@ impl Options {
                 "--events" => options.events = Some(events(name, value()?)?),
                 "--clients" => options.libraries = libraries(value()?)?,
                 "--transactions" => options.transactional = transactional(value()?)?,
+                "--applications" => options.further = list(name, value()?)?,
                 "--without" => options.without = Some(mechanisms(value()?)?),
                 "--rate" => {
                     options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?;
@@ -180,6 +212,10 @@ impl Options {
         }
         if self.world && !self.setups.iter().all(|setup| Event::ReturnCut.applies_to(setup)) {
             return Err("--world needs a set-up with copy and without mesh".to_owned());
+        }
+        let is_unfit = |setup: &Setup| setup.is_secure || setup.has_sites || setup.is_mesh || setup.is_old;
+        if !self.further.is_empty() && (self.endurance || self.setups.iter().any(is_unfit)) {
+            return Err("--applications needs one day without secure, sites, mesh and old".to_owned());
         }
         if self.endurance {
             let events = self.events.as_deref().unwrap_or_default();
@@ -295,6 +331,8 @@ mod tests {
             ("--setup sites --endurance", "has no cuts"),
             ("--setup tokens", "needs --clients"),
             ("--transactions sarama", "has no transactions"),
+            ("--applications flink", "expected static"),
+            ("--applications share --setup secure", "without secure"),
             ("--without order", "expected gate"),
             ("--set slots", "KEY: VALUE"),
             ("--rate", "needs a value"),

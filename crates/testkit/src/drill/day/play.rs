@@ -3,6 +3,7 @@
 mod calm;
 mod evidence;
 mod faults;
+mod further;
 mod history;
 mod rounds;
 mod scenes;
@@ -14,7 +15,7 @@ use std::ops::Range;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::applications::Applications;
+use super::applications::{Applications, SHARE};
 use super::journal::{Journal, poll};
 use super::options::Options;
 use super::plan::Event;
@@ -23,6 +24,7 @@ use super::setup::Setup;
 use super::sites::Sites;
 use super::stage::{SEASONAL, Stage};
 use crate::clients::ClientKind::{self, Franz, Java, Librdkafka};
+use crate::clients::connect::Worker;
 use crate::clients::{DriverSpec, Mode, Reset, idempotent};
 use crate::etcd::Etcd;
 use crate::fleet::Instance;
@@ -69,6 +71,8 @@ pub(super) struct Play<'a> {
     /// The state file at the start of the day.
     first_state: Option<Vec<u8>>,
     history: History,
+    /// The worker of Connect.
+    source: Option<Worker>,
 }
 
 /// A cluster that is down.
@@ -86,6 +90,10 @@ enum Role {
     Producer,
     Group,
     Kip848,
+    /// With `group.instance.id`.
+    Static,
+    Static848,
+    Share,
     /// The group that is reset.
     Rewound,
     Assign,
@@ -116,6 +124,7 @@ impl<'a> Play<'a> {
             pending_fault: None,
             first_state: None,
             history: History::default(),
+            source: None,
         })
     }
 
@@ -143,6 +152,7 @@ impl<'a> Play<'a> {
             let clusters = if self.setup.is_replicated { 1 } else { self.stage.chains[chain].len() };
             (0..clusters).try_for_each(|at| self.change_directly((chain, at), op, topics))?;
         }
+        self.prepare_further()?;
         self.stage.start_pointsman()
     }
 
@@ -166,6 +176,7 @@ impl<'a> Play<'a> {
             self.start(Java, topic, &[Role::Producer, reader])?;
         }
         self.start_ledger()?;
+        self.start_further()?;
         self.applications.wait_started()?;
         self.first_state = std::fs::read(self.stage.state_file()).ok();
         Ok(())
@@ -195,7 +206,8 @@ impl<'a> Play<'a> {
             self.stage.chosen = rng.below(self.stage.instances.len());
             self.journal.note(&format!("{} {}", self.step, event.name()));
             let end = self.journal.clock.now() + unit * event.weight();
-            self.perform(event).map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
+            let done = self.perform(event).and_then(|()| self.restart_source());
+            done.map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
             sleep(end.saturating_sub(self.journal.clock.now()));
         }
         Ok(())
@@ -212,8 +224,9 @@ impl<'a> Play<'a> {
         if !self.options.transactional.is_empty() {
             self.start(Java, LEDGER, &[Role::Assign])?;
         }
+        let counted = self.finish_source();
         self.applications.close(|_| true)?;
-        self.stage.wait_serving().and(following)?;
+        self.stage.wait_serving().and(following).and(counted)?;
         self.observe_until_ready()?;
         self.note_copies(self.standbys()?, self.journal.clock.now())?;
         self.stage.wait_searched()
@@ -365,6 +378,7 @@ impl<'a> Play<'a> {
         self.lost =
             Some(Lost { chain, index: active, failover: now..self.journal.clock.now(), is_cut: false });
         moved?;
+        self.await_queries(now)?;
         self.start(Java, PRICES, &[Role::Assign])?;
         self.start(Java, ORDERS, &[Role::Assign, Role::Group])?;
         if self.setup.is_replicated {
@@ -435,9 +449,14 @@ impl<'a> Play<'a> {
                 DriverSpec { client: name.clone(), group: name, ..self.spec(library, Mode::Consume, topic) };
             match role {
                 Role::Producer => spec.mode = Mode::Produce,
-                Role::Kip848 => spec.settings.extend([("group.protocol".to_owned(), "consumer".to_owned())]),
                 Role::Assign => spec.group.clear(),
-                Role::Group | Role::Rewound => {}
+                _ => {}
+            }
+            if matches!(role, Role::Kip848 | Role::Static848) {
+                spec.settings.insert("group.protocol".to_owned(), "consumer".to_owned());
+            }
+            if matches!(role, Role::Static | Role::Static848) {
+                spec.settings.insert("group.instance.id".to_owned(), spec.client.clone());
             }
             spec.settings.extend(match role {
                 Role::Producer if self.options.idempotent => idempotent(library),
@@ -487,6 +506,9 @@ impl Role {
             Self::Producer => "producer",
             Self::Group => "group",
             Self::Kip848 => "kip-848",
+            Self::Static => "static",
+            Self::Static848 => "static-848",
+            Self::Share => SHARE,
             Self::Rewound => "rewound",
             Self::Assign => "assign",
         };

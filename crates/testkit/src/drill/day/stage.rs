@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::journal::{Journal, poll};
-use super::options::Options;
+use super::options::{Further, Options};
 use super::recommended::Recommended;
 use super::setup::Setup;
 use super::sites::{self, Sites};
@@ -44,6 +44,12 @@ const QUICK_RETURNS: [(&str, &str); 2] =
 /// With `--endurance`. By default a broker that is killed within a minute of a deletion has those records again.
 const LASTING_DELETIONS: [(&str, &str); 2] =
     [("log.flush.start.offset.checkpoint.interval.ms", "500"), ("log.initial.task.delay.ms", "1000")];
+/// By default the state of share groups needs three brokers.
+const SHARE_STATE: [(&str, &str); 3] = [
+    ("share.coordinator.state.topic.replication.factor", "1"),
+    ("share.coordinator.state.topic.min.isr", "1"),
+    ("share.coordinator.state.topic.num.partitions", "2"),
+];
 const ACLS: &str = "\
 - { allow: User:billing, operations: [READ, WRITE], topic: orders-, pattern: prefixed }
 - { allow: User:billing, operations: [READ, WRITE], topic: [payments, prices] }
@@ -109,6 +115,7 @@ impl<'a> Stage<'a> {
             let properties = properties
                 .into_iter()
                 .chain([FREQUENT_CLEANING])
+                .chain(SHARE_STATE.into_iter().filter(|_| options.further.contains(&Further::Share)))
                 .chain(AUTHORIZER.into_iter().filter(|_| setup.has_authorizer))
                 .chain(setup.has_tokens.then_some(("connections.max.reauth.ms", REAUTH_MS)))
                 .chain(options.has_world().then_some(FREQUENT_RETENTION));
