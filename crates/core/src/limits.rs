@@ -260,9 +260,6 @@ pub const COPY_START_WAIT: Duration = Duration::from_secs(60);
 pub const COPY_CHECK_WAIT: Duration = Duration::from_secs(1);
 /// Longest wait of readers before the records of a cluster that was taken in, while groups join again: three heartbeats of 3 s, the default.
 pub const JOIN_WAIT: Duration = Duration::from_secs(9);
-/// Time after a planned switch with one log in which consumers validate their positions, and are not asked to join again. They need a backoff
-/// of 100 ms, Metadata and OffsetForLeaderEpoch, which may wait behind a Fetch of 500 ms.
-pub const REJOIN_DELAY: Duration = Duration::from_secs(1);
 /// How long switches in quick succession may put off a revocation of a KIP-848 member. With a heartbeat interval of 5 s before and 15 s for the
 /// revocation itself, that is below its session timeout of 45 s.
 pub const REVOCATION_DELAY: Duration = Duration::from_secs(10);

@@ -39,6 +39,7 @@ const CRASH: Fault = Fault::Crash { instance: 0, down: Duration::ZERO };
 const CUT: Fault = Fault::Cut { percent: 100 };
 /// Pointsman logs that when another cluster is active.
 const SWITCHED: &str = "switch: ";
+const JOIN_AT_A_SWITCH: &[Step] = &[SWITCH.fault_at(SWITCHED, 0, Fault::Join)];
 const JOINS_AND_SWITCHES: &[Step] = &[
     JOIN.pause(170),
     JOIN.pause(170),
@@ -158,6 +159,23 @@ const RARE: &[Case] = &[
     ),
     case("scattered-twice", one_log, &[SWITCH, SWITCH, REPLICATE, QUIET]),
     case("scattered-and-excluded", one_log, &[SWITCH, REPLICATE, Step::of(Event::Exclude), SWITCH]),
+    case("switch-during-a-rebalance", uncopied, JOIN_AT_A_SWITCH),
+    case("member-joins-at-a-switch", plain, JOIN_AT_A_SWITCH),
+    case(
+        "shared-cluster-is-replaced-after-a-migration",
+        |usual| Setup { chains: setup::SHARING[0].iter().map(|chain| &chain[..]).collect(), ..plain(usual) },
+        &[MIGRATE, SWITCH, DESTROY, RETURN.pause(8_000)],
+    ),
+    case(
+        "failover-right-after-a-stray-write",
+        plain,
+        &[SWITCH, Step::of(Event::Stray { is_resent: true }).pause(50), lose(Ending::Sudden)],
+    ),
+    case(
+        "failover-right-after-an-abandoned-write",
+        plain,
+        &[SWITCH, Step::of(Event::Stray { is_resent: false }).pause(50), lose(Ending::Sudden)],
+    ),
     case("group-reads-a-standby", plain, &[change(Change::ReadStandby)]),
 ];
 
@@ -312,17 +330,6 @@ const FAILING: &[Case] = &[
         "standby-fails-with-unread-records",
         uncopied,
         &[sleep(8).pause(4_000), SWITCH.pause(0), LOSE_STANDBY.pause(10_000), RETURN],
-    ),
-    case("switch-during-a-rebalance", uncopied, &[SWITCH.fault_at(SWITCHED, 0, Fault::Join)]),
-    case(
-        "shared-cluster-is-replaced-after-a-migration",
-        |usual| Setup { chains: setup::SHARING[0].iter().map(|chain| &chain[..]).collect(), ..plain(usual) },
-        &[MIGRATE, SWITCH, DESTROY, RETURN.pause(8_000)],
-    ),
-    case(
-        "failover-right-after-a-stray-write",
-        plain,
-        &[SWITCH, Step::of(Event::Stray { is_resent: true }).pause(50), lose(Ending::Sudden)],
     ),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
     case(

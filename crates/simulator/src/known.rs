@@ -25,14 +25,9 @@ pub(crate) enum Met {
 
 /// When a fault is fixed, delete its row and each call of [`avoids`] with its name. Its case then has to pass.
 pub(crate) const ALL: &[Known] = &[
-    known("stale-member-on-a-shared-cluster", 5..20, Kind::Reread),
-    known("shared-cluster-is-replaced-after-a-migration", 0..5, Kind::Uncopied),
-    known("failover-right-after-a-stray-write", 0..5, Kind::Duplicate),
-    known("switch-during-a-rebalance", 0..10, Kind::Reread),
     known("failover-before-a-group-goes-back", 7..200, Kind::Duplicate),
     known("standby-fails-with-unread-records", 1..8, Kind::OutOfOrder),
     known("switch-points-fail-over-and-back", 0..5, Kind::Reread),
-    known("small-steps-after-a-failover", 0..4, Kind::Unconsumed),
 ];
 
 static MET: OnceLock<Met> = OnceLock::new();

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The longest [`Fault::Stall`]. It is too short to look like an outage.
 pub(crate) const STALL_MS: usize = 700;
-/// By then groups have followed a move and committed, and the copier has found a stray write.
+/// By then groups have followed a move and committed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(4);
 pub(crate) const SWITCH: Event = Event::Switch { chain: 0, strays: false };
 
@@ -219,18 +219,6 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
 
 /// These orders of events often meet a [known fault](known), and would bury new findings. Delete the lines of a fault with it.
 fn leave_open_faults_to_cases(setup: &Setup, steps: &mut Vec<Step>) {
-    if setup.shares_clusters() && known::avoids("shared-cluster-is-replaced-after-a-migration") {
-        let last = steps.len().saturating_sub(1);
-        for step in steps[..last].iter_mut().skip_while(|step| step.event != Event::Migrate) {
-            if let Event::Lose { ending: ending @ Ending::Destroyed, .. } = &mut step.event {
-                *ending = Ending::Killed;
-            }
-        }
-    }
-    if known::avoids("failover-right-after-a-stray-write") {
-        let strays = |event| matches!(event, Event::Switch { strays: true, .. });
-        keep_apart(steps, strays, |event| matches!(event, Event::Lose { .. }));
-    }
     let (is_uncopied, is_return) = (setup.is_one_log && !setup.is_replicated, |event| event == Event::Return);
     if is_uncopied && known::avoids("failover-before-a-group-goes-back") {
         let moves =

@@ -54,6 +54,8 @@ pub(crate) struct Play {
     /// Those of `orders` and `prices` that have applications.
     followed: Vec<Topic>,
     migrations: usize,
+    /// Whether a step may have kept instances from knowing which offsets clients have seen.
+    is_disturbed: bool,
     lost: Option<Lost>,
     closures: Vec<claims::Closure>,
     /// Until when clients may be waiting to reconnect.
@@ -99,6 +101,7 @@ impl Play {
             followed: Vec::new(),
             idle: None,
             migrations: 0,
+            is_disturbed: false,
             lost: None,
             closures: Vec::new(),
             world: world::World::default(),
@@ -408,6 +411,7 @@ impl Play {
         self.stage.machine.run_for(self.stage.rng.ms(0, 1_500));
         self.burst();
         log::note(&format!("a write reaches {former}"));
+        self.stage.uncleaned_until.send_replace(sys::now() + Duration::from_secs(1));
         self.stage.write_at(self.stage.setup.servers(former), &self.stage.real(&topic.name), record);
         self.note(promises::Event::Connections, Scope::Chain(0), sys::now());
         Ok(())

@@ -36,6 +36,8 @@ pub(crate) struct Stage {
     lost: Vec<&'static str>,
     /// The compacted topics.
     tables: Vec<String>,
+    /// Until when a delayed write lies in the active segment of its log, which Kafka's cleaner does not read.
+    pub(crate) uncleaned_until: tokio::sync::watch::Sender<Duration>,
     etcd: Etcd,
     faults: faults::Faults,
 }
@@ -64,6 +66,7 @@ impl Stage {
             instances,
             lost: Vec::new(),
             tables,
+            uncleaned_until: Default::default(),
             etcd,
             faults,
         };

@@ -183,6 +183,43 @@ fn a_group_reads_nothing_again_because_of_the_cluster_that_it_has_left() {
 }
 
 #[test]
+fn an_engine_with_small_steps_gets_over_a_failover() {
+    simulate("--case small-steps-after-a-failover --seeds 0..4");
+}
+
+#[test]
+fn a_member_that_joins_at_a_switch_reads_nothing_again() {
+    simulate("--case switch-during-a-rebalance --seeds 0..4");
+    simulate("--case member-joins-at-a-switch --seeds 0..4");
+    simulate("--case member-joins-a-fleet-at-a-switch --seeds 0..2");
+    simulate("--case heartbeating-member-joins-at-a-switch --seeds 0..2");
+}
+
+#[test]
+fn a_shared_cluster_protects_like_any_standby() {
+    simulate("--case stale-member-on-a-shared-cluster --seed 8");
+    simulate("--case shared-cluster-is-replaced-after-a-migration --seeds 0..4");
+}
+
+#[test]
+fn a_delayed_write_right_before_a_failover_changes_no_offset() {
+    simulate("--case failover-right-after-a-stray-write --seeds 0..6");
+    simulate("--case failover-right-after-an-abandoned-write --seeds 0..4");
+    simulate("--case fleet-fails-over-after-a-stray-write --seed 7");
+    simulate("--case standby-in-sync-has-a-stray-write --seed 5");
+}
+
+#[test]
+fn copies_that_a_cut_has_held_never_arrive() {
+    simulate("--seed 8009419");
+}
+
+#[test]
+fn an_instance_that_has_missed_a_term_recognises_a_resent_batch() {
+    simulate("--seed 8009965");
+}
+
+#[test]
 fn a_crash_before_a_renewal_is_stored_kills_no_producer() {
     simulate("--case crash-right-after-a-switch --seed 5");
 }

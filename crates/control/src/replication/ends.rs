@@ -27,6 +27,17 @@ pub(super) fn in_use(link: &Link) -> Option<InUse> {
     })
 }
 
+/// Where the acknowledged copies of the topics in use end.
+pub(super) fn vouched(link: &Link) -> LogOffsets {
+    let (in_use, mut ends) = (link.activity().topics_in_use(), LogOffsets::default());
+    let all = link.partitions();
+    for topic in in_use {
+        let partitions = all.range((topic.clone(), 0)..=(topic.clone(), i32::MAX));
+        ends.set_all(&topic, partitions.filter_map(|((_, index), of)| Some((*index, of.cursor?.offset))));
+    }
+    ends
+}
+
 /// Returns the number of topics in use.
 pub(super) fn note_poll(link: &Link) -> usize {
     let (polled, topology) = (link.target.cluster.ends.all(), link.target.cluster.topology.load());

@@ -3,7 +3,7 @@
 //! These spans no longer grow, so their places are stored once, when the copy is whole. A new copier begins anew behind what it finds.
 
 use super::{
-    link::{Change, Fault, Link, RETRY_STOPPED, Request, Side},
+    link::{Change, Fault, Link, RETRY_STOPPED, Request, Side, View},
     topics::{Reach, Topics},
 };
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     tasks::spawn_blocking,
 };
 use pointsman_core::{
-    TopicPartition,
+    Now, TopicPartition,
     log::{
         self, Places, Span,
         copy::{Batch, Cursor, Packing, Run},
@@ -22,6 +22,8 @@ use tokio::{sync::oneshot, time::sleep};
 use uuid::Uuid;
 
 const INTERVAL: Duration = Duration::from_millis(500);
+/// The present chain of a topic waits no longer for a copy that gets no further.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Copies in one direction. The active cluster is the one that lacks the records if a failback has come first.
 struct Refiller {
@@ -29,6 +31,8 @@ struct Refiller {
     from: Brokers,
     to: Brokers,
     copies: BTreeMap<TopicPartition, Progress>,
+    /// The topics whose last attempt has failed: how far their copies were, and since when.
+    stalls: BTreeMap<Arc<str>, (i64, Now)>,
 }
 
 /// How far the copy of a partition is.
@@ -46,6 +50,7 @@ pub(super) async fn run(link: Arc<Link>) {
             from: Brokers::new(from),
             to: Brokers::new(to),
             copies: BTreeMap::new(),
+            stalls: BTreeMap::new(),
         });
     let mut pause = INTERVAL;
     loop {
@@ -53,13 +58,14 @@ pub(super) async fn run(link: Arc<Link>) {
         for refiller in refillers.iter_mut().filter(|_| link.is_up()) {
             for (topic, partitions) in refiller.due() {
                 match Box::pin(refiller.copy_topic(&topic, &partitions)).await {
-                    Ok(()) => {}
-                    Err(why) if why.is_transient() => {
+                    Ok(()) => link.unrefilled.send_modify(|all| _ = all.remove(&topic)),
+                    Err(why) if why.is_transient() && !refiller.has_stalled(&topic) => {
                         tracing::debug!(%topic, "the records from before its migration are copied later: {why}");
                         refiller.sides().iter().for_each(|side| (side.look_up)(from_ref(&topic)));
                     }
                     Err(why) => {
                         tracing::error!(%topic, "the records from before its migration get no copy: {why}");
+                        link.unrefilled.send_modify(|all| _ = all.insert(topic));
                         pause = RETRY_STOPPED;
                     }
                 }
@@ -70,37 +76,77 @@ pub(super) async fn run(link: Arc<Link>) {
     }
 }
 
+/// Whether the copier is about to give a cluster the records that a partition has left on its chain.
+pub(super) fn is_due(link: &Link, cluster: &str, (topic, index): &TopicPartition) -> bool {
+    let view = link.view();
+    let mut directions = [[&link.source, &link.target], [&link.target, &link.source]].into_iter();
+    link.is_up()
+        && !link.unrefilled.borrow().contains(topic)
+        && directions
+            .any(|sides| *sides[1].cluster.name == *cluster && lacks_copy(&view, sides, topic, *index))
+}
+
+/// A table has taken its records along.
+fn lacks_copy(view: &View, [from, to]: [&Side; 2], topic: &str, index: i32) -> bool {
+    let log = view.logs.get(topic, index).filter(|log| log.open().cluster.is_foreign());
+    let start = || from.cluster.ends.start(topic, index).unwrap_or(0);
+    log.is_some_and(|log| log.lacks_former_copy([from.id, to.id], start()))
+        && !view.copy.excludes(topic)
+        && !view.topics.is_table(topic)
+}
+
+/// Fails if another chain may write to the partition there.
+fn check_sharers(view: &View, to: &Side, key: &TopicPartition) -> Result<(), Fault> {
+    let has_own_number = view.published.migrated.has_alias(&key.0, &to.cluster.name);
+    match view.sharers(to.id).find(|of| of.may_write(key) || (of.log(key).is_some() && !has_own_number)) {
+        Some(other) if has_own_number && other.is_outdated(&key.0, to.topic_id(&key.0)) => {
+            Err(to.transient("another chain has not noticed yet that its copy is gone"))
+        }
+        Some(_) => {
+            Err(Fault::lasting(format!("another chain may have records of it on {}", to.cluster.name)))
+        }
+        None => Ok(()),
+    }
+}
+
 impl Refiller {
     fn sides(&self) -> [&Side; 2] {
         [&self.from.side, &self.to.side]
     }
 
-    /// The partitions without a copy, by topic. A table has taken its records along.
+    /// After a failed attempt.
+    fn has_stalled(&mut self, topic: &Arc<str>) -> bool {
+        let copies = self.copies.iter().filter(|((of, _), _)| of == topic);
+        let (written, now) = (copies.map(|(_, progress)| progress.cursor.offset).sum(), self.link.now());
+        let known = self.stalls.entry(topic.clone()).or_insert((written, now));
+        if known.0 != written {
+            *known = (written, now);
+        }
+        now >= known.1 + PATIENCE
+    }
+
+    /// The partitions without a copy, by topic.
     fn due(&mut self) -> BTreeMap<Arc<str>, Vec<TopicPartition>> {
-        let (view, [from, to], mut due) =
-            (self.link.view(), self.sides(), BTreeMap::<_, Vec<TopicPartition>>::new());
-        let left = view.logs.iter().take_while(|_| view.share.leads).filter(|(topic, logs)| {
-            logs.first().is_some_and(|log| log.open().cluster.is_foreign())
-                && !view.copy.excludes(topic)
-                && !view.topics.is_table(topic)
-        });
-        for (topic, logs) in left {
-            for (index, log) in (0..).zip(logs.iter()) {
-                if log.lacks_former_copy([from.id, to.id], from.cluster.ends.start(topic, index).unwrap_or(0))
-                {
+        let (view, mut due) = (self.link.view(), BTreeMap::<_, Vec<TopicPartition>>::new());
+        let all = view.logs.iter().take_while(|_| view.share.leads);
+        for (topic, logs) in
+            all.filter(|(_, logs)| logs.first().is_some_and(|log| log.open().cluster.is_foreign()))
+        {
+            for index in (0..).take(logs.len()) {
+                if lacks_copy(&view, self.sides(), topic, index) {
                     due.entry(topic.clone()).or_default().push((topic.clone(), index));
                 }
             }
         }
         self.copies.retain(|(topic, _), _| due.contains_key(topic));
+        self.stalls.retain(|topic, _| due.contains_key(topic));
         due
     }
 
     async fn copy_topic(&mut self, topic: &Arc<str>, partitions: &[TopicPartition]) -> Result<(), Fault> {
         let (link, [from, to]) = (self.link.clone(), self.sides().map(|side| side.id));
-        if !link.view().exclusive.contains(&to) {
-            return Err(Fault::lasting(format!("another chain uses {} too", self.to.side.cluster.name)));
-        } else if partitions.iter().any(|key| link.log(key).own_spans().any(|span| span.cluster != from)) {
+        partitions.iter().try_for_each(|key| check_sharers(&link.view(), &self.to.side, key))?;
+        if partitions.iter().any(|key| link.log(key).own_spans().any(|span| span.cluster != from)) {
             return Err(Fault::lasting("they lie on several clusters"));
         }
         let mut topics = Topics::between(&link, &self.from.side, &self.to.side);
@@ -200,6 +246,7 @@ impl Refiller {
         if !view.share.leads || !view.logs.has_left(&key.0) || link.topic_ids(&key.0) != Some(progress.ids) {
             return Err(side.transient("the topic or the leader has changed"));
         }
+        check_sharers(&view, side, key)?;
         let answer = side.ask(admin.produce(&batches, ACKS_MS)).await?.remove(key);
         if let Some(Err(CallError::Code { code, .. })) = &answer
             && link.refusals.note(&key.0, *code, size, link.now()) == Some(true)

@@ -455,7 +455,16 @@ impl Lane {
         }
         let (side, connection) = self.target.connection(self.nodes[1]).await?;
         let _writing = self.link.begin_write().await;
-        let (all, has_origins) = side.ask(driver::produce_with(connection, windows, origins)).await?;
+        let answers = tokio::select! {
+            biased;
+            answers = side.ask(driver::produce_with(connection, windows, origins)) => Some(answers?),
+            () = self.link.cut_off() => None,
+        };
+        let Some((all, has_origins)) = answers else {
+            // When the cut heals, these batches would land behind newer copies, and compaction would prefer them.
+            self.target.close();
+            return Err(self.link.target.transient("other instances have taken over the copy"));
+        };
         if !has_origins {
             origins::note_failure(&self.link);
         }

@@ -378,6 +378,7 @@ impl Deliverer {
             {
                 return Err(Fault::transient("the topic was created again"));
             }
+            link.source.cluster.ends.note_batch(Some((&log.0, log.1)), count.into());
             let offset = link.late_answer(
                 &log.0,
                 side.ask(admin.produce(&[(log.clone(), batch)], ACKS_MS)).await?.remove(log),

@@ -121,6 +121,9 @@ pub(crate) struct View {
     pub(crate) shared: Vec<ClusterId>,
     /// The clusters that no other chain has, under any name.
     pub(crate) exclusive: Vec<ClusterId>,
+    pub(crate) sharers: Vec<super::Sharer>,
+    /// Whether the members of a classic group join on this chain; `None`: it is the only one of its virtual cluster.
+    pub(crate) hosts: Option<Arc<dyn Fn(&str) -> bool + Send + Sync>>,
     /// The clusters on which groups of another chain may be running.
     pub(crate) serving: Vec<ClusterId>,
     /// What sessions see.
@@ -130,6 +133,10 @@ pub(crate) struct View {
 impl View {
     pub(super) fn has_settings_copied(&self, topic: &str) -> bool {
         (self.wants)(topic) && !self.logs.has_left(topic)
+    }
+
+    pub(super) fn sharers(&self, cluster: ClusterId) -> impl Iterator<Item = &super::Sharer> {
+        self.sharers.iter().filter(move |sharer| sharer.cluster == cluster)
     }
 
     pub(super) fn others(&self, standby: ClusterId) -> Others {
@@ -164,6 +171,8 @@ pub(super) struct Link {
     /// What the last comparison of each topic's settings has found.
     policies: Mutex<BTreeMap<Arc<str>, Policy>>,
     pub(super) refusals: Refusals,
+    /// The topics that have left the chain, and whose records here have failed to get a copy.
+    pub(super) unrefilled: watch::Sender<std::collections::BTreeSet<Arc<str>>>,
     /// Held to use transactional ids on the standby, so that no abort fences a replay.
     pub(super) transactional_ids: Arc<tokio::sync::Mutex<()>>,
     /// Wakes the survey.
@@ -212,6 +221,7 @@ impl Link {
             table: Partitions::new(target.id, view.others(target.id), view.share.leads),
             activity: Activity::new(target.cluster.ends.all(), around.clock.now()).into(),
             refusals: Refusals::default(),
+            unrefilled: watch::Sender::default(),
             transactional_ids: Arc::default(),
             failed: Notify::new(),
             audits: Notify::new(),
@@ -312,6 +322,18 @@ impl Link {
     }
 
     /// Whether both clusters answer.
+    /// Ends when other instances take over the partitions of this one.
+    pub(super) async fn cut_off(&self) {
+        let mut views = self.around.view.clone();
+        // The instance that copies the commits may have to write although it is cut off.
+        let may_go_on = self.view().share.has_commits();
+        for is_cut_off in may_go_on.then_some(false).into_iter().chain([true]) {
+            if views.wait_for(|view| view.share.is_cut_off(self.target.id) == is_cut_off).await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
     pub(super) fn is_up(&self) -> bool {
         [self.source.id, self.target.id].iter().all(|id| self.view().up.contains(id))
     }

@@ -43,6 +43,7 @@ pub(crate) mod driver;
 mod ends;
 mod exchange;
 mod former;
+mod intrusions;
 mod journal;
 mod lag;
 mod lane;
@@ -60,6 +61,7 @@ mod replay;
 mod requests;
 pub(crate) mod resumed;
 mod share;
+mod sharers;
 mod shares;
 pub(crate) mod standby;
 mod supervisor;
@@ -71,6 +73,7 @@ mod topics;
 pub(crate) mod verify;
 
 pub(crate) use append_time::{lacking_append_time, restore_append_time};
+pub(crate) use intrusions::Intrusions;
 pub(crate) use journal::{Recovered, Recovery};
 pub(crate) use link::{
     Around, Change, CommitNews, Cut, Hold, LedgerChange, Overdue, Producers, Request, View, Vote,
@@ -78,6 +81,7 @@ pub(crate) use link::{
 pub(crate) use repeats::Repeats;
 pub(crate) use replay::Replayed;
 pub(crate) use share::Share;
+pub(crate) use sharers::Sharer;
 
 use crate::kafka::{Asker, Side};
 use link::{Event, Link};
@@ -106,6 +110,10 @@ pub(crate) struct CopiedEnds {
     pub(crate) known: LogOffsets,
     /// See [`ChainSwitch::settled`](pointsman_core::log::ChainSwitch::settled).
     pub(crate) settled: Option<LogOffsets>,
+    /// Where the acknowledged copies of this instance end, of the topics in use.
+    pub(crate) vouched: LogOffsets,
+    /// See [`Readings::places`](pointsman_core::log::switchover::Readings::places).
+    pub(crate) places: Vec<(TopicPartition, pointsman_core::log::Places)>,
 }
 
 impl Copier {
@@ -139,6 +147,12 @@ impl Copier {
     #[cfg(test)]
     pub(crate) fn tasks(&self) -> &crate::tasks::Tasks {
         &self.0.around.tasks
+    }
+
+    /// For the chains that share a cluster with this one. It keeps no copier alive.
+    pub(crate) fn refills(&self) -> sharers::Refills {
+        let link = Arc::downgrade(&self.0);
+        Arc::new(move |cluster, key| link.upgrade().is_some_and(|link| former::is_due(&link, cluster, key)))
     }
 
     /// The active cluster and the standby.
@@ -184,6 +198,11 @@ impl Copier {
             link.note_cut(log);
             (link.source.look_up)(std::slice::from_ref(&log.0));
         }
+    }
+
+    /// See [`CopiedEnds::vouched`].
+    pub(crate) fn vouched(&self) -> LogOffsets {
+        ends::vouched(&self.0)
     }
 
     /// Ends the copy when its writes are answered, or after [`ENDS_WAIT`]. Returns those writes, and what a large copy has in use.
@@ -308,7 +327,7 @@ impl Copier {
                     settled.set(topic, *index, end.unwrap_or(last));
                 }
             }
-            CopiedEnds { known: ends, settled: Some(settled) }
+            CopiedEnds { known: ends, settled: Some(settled), vouched: self.vouched(), places: Vec::new() }
         }
     }
 }

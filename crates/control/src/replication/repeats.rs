@@ -12,7 +12,7 @@ use pointsman_core::{
     TopicPartition,
     limits::REPEAT_WAIT,
     log::{
-        Repeat,
+        Repair, Repeat,
         copy::{Cursor, Packing},
     },
 };
@@ -26,6 +26,8 @@ const PACKING: Packing = Packing { batch_bytes: 16 << 10, longest_gap: 0 };
 pub(crate) struct Repeats {
     pub(crate) target: Side,
     pub(crate) due: Vec<(TopicPartition, Repeat)>,
+    /// The partitions with an intrusion. Their holes are known to be harmless, and get fillers.
+    pub(crate) searched: Vec<TopicPartition>,
     pub(crate) has_permit: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
@@ -41,8 +43,20 @@ struct Completion<'a> {
 }
 
 impl Repeats {
-    /// The copy must have ended. Moves its `ends` behind what is written here.
-    pub(crate) async fn complete(self, ends: &mut CopiedEnds) {
+    /// The copy must have ended. Moves its `ends` behind what is written here, and adds the places that come of the `repairs`.
+    pub(crate) async fn complete(mut self, repairs: Vec<(TopicPartition, Repair)>, ends: &mut CopiedEnds) {
+        self.searched.extend(repairs.iter().map(|(key, _)| key.clone()));
+        self.due.retain(|(key, _)| !self.searched.contains(key));
+        self.due
+            .extend(repairs.iter().filter_map(|(key, repair)| Some((key.clone(), repair.repeat.clone()?))));
+        self.write_all(ends).await;
+        for (key, repair) in repairs {
+            let places = repair.places(ends.known.get(&key.0, key.1).unwrap_or(0));
+            ends.places.push((key, places));
+        }
+    }
+
+    async fn write_all(&self, ends: &mut CopiedEnds) {
         let is_due = |((topic, index), repeat): &&(TopicPartition, Repeat)| {
             ends.known.get(topic, *index).is_none_or(|end| repeat.lacking(end).is_some())
         };
@@ -90,6 +104,10 @@ impl Repeats {
     async fn attempt(&self, brokers: &mut Brokers, completion: &mut Completion<'_>) -> Result<(), Fault> {
         let Completion { key, repeat, .. } = *completion;
         let offset = self.target.part(brokers.offsets(from_ref(key)).await.remove(key).map(Ok))?.end;
+        if self.searched.contains(key) && offset != completion.cursor.map_or(repeat.start(), |own| own.offset)
+        {
+            return Err(Fault::lasting("somebody else is writing there"));
+        }
         let mut cursor = Cursor { offset, run: None, shift: repeat.shift() };
         if completion.refusals > 0 {
             cursor = cursor.with_other_id(completion.refusals);
@@ -97,7 +115,9 @@ impl Repeats {
         completion.cursor = Some(cursor);
         while let Some(offsets) = repeat.lacking(cursor.offset) {
             let fetched = brokers.read(key, offsets.start, usize::MAX, true).await?;
-            let packed = spawn_blocking(move || PACKING.pack(&fetched, offsets)).await;
+            let packing =
+                Packing { longest_gap: if self.searched.contains(key) { i64::MAX } else { 0 }, ..PACKING };
+            let packed = spawn_blocking(move || packing.pack(&fetched, offsets)).await;
             let packed = packed.map_err(|error| Fault::lasting(error.to_string()))??;
             if packed.batches.is_empty() && packed.jump.is_none() {
                 return Err(self.target.transient("its records cannot be read"));

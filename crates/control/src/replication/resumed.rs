@@ -21,7 +21,7 @@ pub(crate) struct Resumed {
 /// What has happened since a cluster has last served.
 #[derive(Clone, Copy)]
 pub(crate) enum Interlude {
-    /// No other cluster has served, so its open spans go on.
+    /// This instance has seen no other cluster serve.
     Unserved,
     /// Another one has. Only logs whose copy has never gone on here can end with such batches, in closed spans.
     Served,
@@ -42,10 +42,13 @@ impl Resumed {
             };
             let missed = |standby: &Side| {
                 let places = log.places(standby.id)?;
-                places.diverged().filter(|number| places.open().is_some_and(|open| *number < open.first))
+                let (number, next) = (places.diverged()?, places.open()?.first);
+                (number < next || (number == next && noted.contains_key(&partition))).then_some(number)
             };
             let mut spans = Vec::from_iter(log.active_spans().copied());
             let uncopied = match interlude {
+                // This instance has missed a whole term, and with it the origins of the one before.
+                Interlude::Unserved if log.has_diverged() => 0,
                 Interlude::Unserved => standbys.iter().map(copied).min().unwrap_or(0).max(log.open().first),
                 Interlude::Served => {
                     spans.pop();

@@ -56,6 +56,11 @@ impl Share {
         self.leads || self.is_deputy
     }
 
+    /// Whether the others have taken its partitions, because it does not reach a cluster.
+    pub(super) fn is_cut_off(&self, standby: ClusterId) -> bool {
+        self.copiers.get(&standby).is_some_and(|copiers| copiers.own.is_none())
+    }
+
     /// The number of instances that copy to a standby, and at least 1.
     pub(super) fn instances(&self, standby: ClusterId) -> u64 {
         let count = |copiers: &Copiers| copiers.others.len() as u64 + u64::from(copiers.own.is_some());

@@ -257,6 +257,7 @@ impl Task {
                 Err(_) => tracing::debug!(broker = %address, "no end offsets within {OFFSETS_INTERVAL:?}"),
             }
         }
+        self.ends.end_round((begun, reads), self.clock.now());
         match complete && led.refused == 0 {
             true => self.steady_rounds.push_back((begun, reads)),
             false => self.steady_rounds.clear(),

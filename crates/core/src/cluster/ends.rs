@@ -1,12 +1,24 @@
 //! Where the logs of one cluster begin and end, as last polled.
 
-use super::{CleanupPolicies, LogOffsets, topology::is_cluster_local};
+use super::{CleanupPolicies, Growth, LogOffsets, growth::Notes, topology::is_cluster_local};
 use crate::{Now, limits};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+/// Enough for two periods of [`Growth`].
+const ROUNDS: usize = 64;
 
 /// Where the logs of one cluster begin and end. The control plane polls it, the standby's too; snapshots share it.
 #[derive(Debug, Default)]
-pub struct LogEndOffsets(Mutex<Known>);
+pub struct LogEndOffsets {
+    known: Mutex<Known>,
+    tracks_all: AtomicBool,
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -17,12 +29,25 @@ struct Known {
     starts: LogOffsets,
     polled: Option<Now>,
     policies: Arc<CleanupPolicies>,
-    tracks_all: bool,
+    /// When the last rounds of polls began that have read any end, each with `reads` before it.
+    rounds: VecDeque<(Now, i64)>,
+    growth: Notes,
+}
+
+impl Known {
+    fn ends_after<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>, reads: i64) -> LogOffsets {
+        let mut ends = LogOffsets::default();
+        for topic in topics {
+            let read_in = self.read_in.in_topic(topic);
+            ends.set_all(topic, self.ends.of(topic).filter(|(index, _)| read_in(*index) > Some(reads)));
+        }
+        ends
+    }
 }
 
 impl LogEndOffsets {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the offsets of a topic are polled, so that it can have a log.
@@ -30,14 +55,15 @@ impl LogEndOffsets {
         !topic.starts_with("__") || (self.tracks_all() && !is_cluster_local(topic))
     }
 
-    /// Whether that includes the topics of clients that begin with `__`.
+    /// Whether that includes the topics of clients that begin with `__`. So it is with replication, which also needs their [`Growth`].
+    #[inline]
     pub fn tracks_all(&self) -> bool {
-        self.known().tracks_all
+        self.tracks_all.load(Relaxed)
     }
 
     /// From now on it does.
     pub fn track_all(&self) {
-        self.known().tracks_all = true;
+        self.tracks_all.store(true, Relaxed);
     }
 
     /// Takes end offsets in. An offset below 0 is none.
@@ -46,9 +72,61 @@ impl LogEndOffsets {
         known.reads += 1;
         let read = known.reads;
         for (topic, partition, end) in polled.filter(|p| p.2 >= 0) {
+            if self.tracks_all() && end > known.ends.get(topic, partition).unwrap_or(0) {
+                known.growth.note_end(topic, partition, end);
+            }
             known.ends.set(topic, partition, end);
             known.read_in.set(topic, partition, read);
         }
+    }
+
+    /// A round of polls has ended. It `began` at a time, and with this value of [`reads`](Self::reads).
+    pub fn end_round(&self, began: (Now, i64), now: Now) {
+        let Known { ends, reads, rounds, growth, .. } = &mut *self.known();
+        if self.tracks_all() && *reads > began.1 {
+            rounds.push_back(began);
+            rounds.drain(..rounds.len().saturating_sub(ROUNDS));
+            growth.rotate(ends, now);
+        }
+    }
+
+    /// An answer says that a log is at least so long. The caller vouches for the index.
+    pub fn note_end(&self, topic: &Arc<str>, partition: i32, end: i64) {
+        let mut known = self.known();
+        if end > known.ends.get(topic, partition).unwrap_or(0) {
+            known.growth.note_end(topic, partition, end);
+        }
+    }
+
+    /// The same for a partition that the topology lacks.
+    pub fn note_unknown_end(&self) {
+        self.known().growth.note_unknown_end();
+    }
+
+    /// The same for a committed offset, which a direct consumer may have chosen freely.
+    pub fn note_commit(&self, topic: &Arc<str>, partition: i32, offset: i64) {
+        if let Some(end) = self.end(topic, partition) {
+            self.note_end(topic, partition, offset.min(end.saturating_add(limits::GROWTH_UNKNOWN)));
+        }
+    }
+
+    /// A batch is about to be sent. `place`: `None` if the topology lacks its partition.
+    pub fn note_batch(&self, place: Option<(&Arc<str>, i32)>, records: i64) {
+        self.known().growth.note_batch(place, records);
+    }
+
+    /// What this instance has noted; `None`: it has not polled since the notes began, or they are incomplete.
+    pub fn growth(&self, now: Now) -> Option<Growth> {
+        self.known().growth.growth(now)
+    }
+
+    /// The ends from polls that have begun at this time or later.
+    pub fn ends_since(&self, since: Now) -> LogOffsets {
+        let known = self.known();
+        let Some(&(_, reads)) = known.rounds.iter().find(|(began, _)| *began >= since) else {
+            return LogOffsets::default();
+        };
+        known.ends_after(known.ends.topics(), reads)
     }
 
     /// Every broker has answered a poll that began at `begun`.
@@ -78,6 +156,7 @@ impl LogEndOffsets {
         known.ends.retain(&keep);
         known.read_in.retain(&keep);
         known.starts.retain(&keep);
+        known.growth.retain(&keep);
     }
 
     /// The first offset of a partition's log.
@@ -103,12 +182,7 @@ impl LogEndOffsets {
 
     /// [`end_after`](Self::end_after) for all partitions of these topics.
     pub fn ends_after<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>, reads: i64) -> LogOffsets {
-        let (known, mut ends) = (self.known(), LogOffsets::default());
-        for topic in topics {
-            let read_in = known.read_in.in_topic(topic);
-            ends.set_all(topic, known.ends.of(topic).filter(|(index, _)| read_in(*index) > Some(reads)));
-        }
-        ends
+        self.known().ends_after(topics, reads)
     }
 
     /// Whether a topic holds records, as far as is known: a partition that was not polled yet may.

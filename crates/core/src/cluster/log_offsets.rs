@@ -43,6 +43,20 @@ impl LogOffsets {
         }
     }
 
+    /// Sets the offset of a partition, or what `both` makes of it and the known one.
+    pub fn combine(&mut self, topic: &Arc<str>, partition: i32, offset: i64, both: fn(i64, i64) -> i64) {
+        let row = self.topics.get_mut(topic).zip(usize::try_from(partition).ok());
+        match row.and_then(|(row, index)| row.get_mut(index)).filter(|known| **known >= 0) {
+            Some(known) => *known = both(*known, offset),
+            None => self.set(topic, partition, offset),
+        }
+    }
+
+    /// [`combine`](Self::combine) for all of these.
+    pub fn merge(&mut self, other: &Self, both: fn(i64, i64) -> i64) {
+        other.known().for_each(|(topic, partition, offset)| self.combine(topic, partition, offset, both));
+    }
+
     /// [`get`](Self::get) for many partitions of one topic.
     pub fn in_topic(&self, topic: &str) -> impl Fn(i32) -> Option<i64> + use<'_> {
         let offsets = self.topics.get(topic);

@@ -8,6 +8,7 @@ pub mod broker_ordinals;
 pub mod complaints;
 mod ends;
 pub mod forwarded;
+mod growth;
 pub mod health;
 mod landmark;
 mod log_offsets;
@@ -16,6 +17,7 @@ mod policies;
 pub mod topology;
 
 pub use ends::LogEndOffsets;
+pub use growth::Growth;
 pub use landmark::Landmark;
 pub use log_offsets::LogOffsets;
 pub use peer::Peer;

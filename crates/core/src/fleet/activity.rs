@@ -38,6 +38,7 @@ pub struct Activity {
 pub struct Copying {
     present: BTreeSet<Arc<str>>,
     left_at: Option<Now>,
+    first_seen: Option<Now>,
 }
 
 impl InUse {
@@ -104,9 +105,14 @@ impl Activity {
         self.used_at.len()
     }
 
+    /// The names of those topics. Some may be there twice.
+    pub fn topics_in_use(&self) -> Vec<Arc<str>> {
+        self.used_at.keys().chain(self.sent.topics()).cloned().collect()
+    }
+
     /// It stays true until the next write.
     pub fn in_use(&self, now: Now) -> InUse {
-        let topics = self.used_at.keys().chain(self.sent.topics()).map(|topic| crc32c(topic.as_bytes()));
+        let topics = self.topics_in_use().into_iter().map(|topic| crc32c(topic.as_bytes()));
         InUse { topics: topics.collect(), ..InUse::after(self.begun, now) }
     }
 }
@@ -118,6 +124,12 @@ impl Copying {
             self.left_at = Some(now);
         }
         self.present = present;
+        self.first_seen.get_or_insert(now);
+    }
+
+    /// Since when no other instance has had a permit; `None`: there was no view yet.
+    pub fn complete_since(&self) -> Option<Now> {
+        self.left_at.max(self.first_seen)
     }
 
     /// What holds for those that have gone.

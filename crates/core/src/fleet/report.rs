@@ -9,7 +9,7 @@ use super::{
     roster::{Peer, PeerId},
 };
 use crate::{
-    cluster::health::Standing,
+    cluster::{Growth, LogOffsets, health::Standing},
     failover::{Command, Refusal},
 };
 use serde::{Deserialize, Serialize};
@@ -92,6 +92,12 @@ pub struct Report {
     /// By chain and standby: what the copiers had in use that a fence has ended. It has copied nothing since.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub in_use: BTreeMap<Arc<str>, BTreeMap<Arc<str>, InUse>>,
+    /// Also by chain and standby: where their acknowledged copies of those topics end.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub copied: BTreeMap<Arc<str>, BTreeMap<Arc<str>, LogOffsets>>,
+    /// By chain and cluster, during a fence: what it has learnt of the logs lately. Its clients learn nothing more.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub growth: BTreeMap<Arc<str>, BTreeMap<Arc<str>, Growth>>,
     /// The highest roll call that it has begun or read; `None`: its release answers none.
     pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.

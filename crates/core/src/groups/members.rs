@@ -249,6 +249,12 @@ impl Members {
         self.table().find(cluster, group, id).is_some()
     }
 
+    /// The same, unless it has joined on the cluster that serves its group since.
+    pub fn has_stayed(&self, cluster: &Arc<str>, serving: &Arc<str>, group: &str, id: &str) -> bool {
+        let since = |cluster| self.table().find(cluster, group, id).map(|member| member.since);
+        since(cluster).is_some_and(|there| since(serving).is_none_or(|here| here <= there))
+    }
+
     /// Where a member of a group is, seen from the cluster that serves the group.
     pub(crate) fn place(&self, cluster: &Arc<str>, group: &str, id: &str) -> Place {
         let mut table = self.table();

@@ -8,6 +8,11 @@ pub const FORM_DELAYS: RangeInclusive<Duration> = Duration::from_secs(1)..=Durat
 pub const FORM_WAIT: Duration = Duration::from_secs(8);
 /// How long a new member of a group delays a switch: the others learn of it with their next heartbeat, within 3 s by default.
 pub const REBALANCE_WAIT: Duration = Duration::from_secs(4);
+/// Time after a planned switch with one log in which consumers validate their positions, and are not asked to join again. They need a backoff
+/// of 100 ms, Metadata and OffsetForLeaderEpoch, which may wait behind a Fetch of 500 ms.
+pub const REJOIN_DELAY: Duration = Duration::from_secs(1);
+/// After a switch a KIP-848 member waits so long for the others to give up their partitions: a heartbeat of 5 s, and two of `REJOIN_DELAY`.
+pub const REVOCATION_WAIT: Duration = Duration::from_secs(7);
 /// Groups that are formed for one switch. Each takes a connection to both clusters.
 pub const PLACEHOLDERS: usize = 200;
 /// How long a placeholder waits for the first member after the switch: three heartbeats of 3 s, and `REJOIN_DELAY`.

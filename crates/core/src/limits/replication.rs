@@ -130,3 +130,11 @@ pub const MANIFESTS_BYTES: usize = 8 << 20;
 pub const MANIFESTS_KEPT: Duration = Duration::from_secs(30);
 /// Bytes for the group members that commit in transactions: 20,000 with usual names. Beyond that all are forgotten until their next commit.
 pub const COMMITTERS_BYTES: usize = 4 << 20;
+/// Instances remember the [growth](crate::cluster::Growth) of logs for one to two such periods. The leader has to poll all ends within one.
+pub const GROWTH_PERIOD: Duration = Duration::from_secs(5);
+/// They remember the largest batches for one to two such times: longer than clients wait for an answer.
+pub const GROWTH_BATCHES: Duration = Duration::from_secs(300);
+/// A report names no more offsets of that growth: up to 200 kB, and only during a fence.
+pub const GROWTH_REPORTED: usize = 20_000;
+/// The most records that count for a partition, and so many count for a batch that does not give their number.
+pub const GROWTH_UNKNOWN: i64 = 1_000_000;

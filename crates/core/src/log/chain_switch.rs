@@ -24,6 +24,8 @@ pub struct ChainSwitch {
     pub exact: LogOffsets,
     /// Where they ended at the last poll.
     pub polled: LogOffsets,
+    /// Their [ceilings](crate::cluster::Growth::ceilings), as far as they are known.
+    pub ceilings: LogOffsets,
     /// The clusters that are live after the switch.
     pub live: BTreeMap<ClusterId, Holding>,
     /// Clusters that could not be asked for their copy when the state was restored. They may have spans that nobody else knows.

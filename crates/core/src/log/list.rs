@@ -33,11 +33,15 @@ impl Log {
     /// it is deleted. An engine that has stored the former end would report a loss otherwise. `start`: as for [`Self::earliest`].
     pub fn shown_start(&self, first: i64, start: impl Fn(ClusterId) -> i64) -> i64 {
         let at = self.spans().iter().position(|span| span.first == first);
-        let Some(at) = at.filter(|_| self.is_replicated() && follows_failover(first)) else { return first };
-        match at.checked_sub(1).map(|before| &self.spans()[before]) {
-            Some(before) => before.number(before.end),
+        let Some(at) = at.filter(|_| self.is_replicated()) else { return first };
+        match at.checked_sub(1).map(|before| self.spans()[before].number(self.spans()[before].end)) {
+            // A migration leaves one number free.
+            Some(end) if first - end > 1 => end,
             // The offsets that its cluster has deleted are all that is left of the former numbers. It can have hidden records behind them.
-            None => self.spans()[at].real.min(start(self.spans()[at].cluster)).min(first),
+            None if follows_failover(first) => {
+                self.spans()[at].real.min(start(self.spans()[at].cluster)).min(first)
+            }
+            _ => first,
         }
     }
 

@@ -19,6 +19,7 @@ struct TopicLogs {
     text: OnceLock<Arc<RawValue>>,
     /// Clients would wait for a search for these too.
     has_void_tail: bool,
+    has_tail: bool,
     awaits_end: bool,
     first_malformed: Option<i32>,
 }
@@ -74,6 +75,21 @@ impl Logs {
         self.0.values().any(|of| of.has_void_tail)
     }
 
+    /// The topics of which a standby may have records that the log lacks.
+    pub fn with_tails(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<[Log]>)> {
+        self.0.iter().filter(|(_, of)| of.has_tail).map(|(topic, of)| (topic, &of.logs))
+    }
+
+    /// Gives a partition other places on one standby, if they fit.
+    pub(super) fn set_places(&mut self, (topic, index): &crate::TopicPartition, places: &super::Places) {
+        let log = |(at, log): (i32, &Log)| {
+            (at == *index).then(|| log.with_places(places.clone())).flatten().unwrap_or_else(|| log.clone())
+        };
+        if let Some(logs) = self.of(topic) {
+            self.set(topic.clone(), (0..).zip(logs).map(log).collect());
+        }
+    }
+
     /// The topics with a log that [awaits its end](Log::awaits_end).
     pub fn awaiting_ends(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<[Log]>)> {
         self.0.iter().filter(|(_, of)| of.awaits_end).map(|(topic, of)| (topic, &of.logs))
@@ -87,12 +103,13 @@ impl Logs {
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
         let has_void_tail = logs.iter().flat_map(Log::all_places).any(super::Places::is_void);
+        let has_tail = logs.iter().any(Log::has_diverged);
         let awaits_end = logs.iter().any(Log::awaits_end);
         let first_malformed =
             (0..).zip(&*logs).find(|(_, log)| !log.is_well_formed()).map(|(index, _)| index);
         self.0.insert_mut(
             topic,
-            TopicLogs { logs, text: OnceLock::new(), has_void_tail, awaits_end, first_malformed },
+            TopicLogs { logs, text: OnceLock::new(), has_void_tail, has_tail, awaits_end, first_malformed },
         );
     }
 

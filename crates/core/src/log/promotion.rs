@@ -1,12 +1,15 @@
 //! A switch of a replicated log: the places of the target become its spans, and the spans become places.
 
 use super::{
-    BrokerOffset, ChainSwitch, Holding, Log, Logs, OPEN, Places, Rule, Span, Stage, VirtualOffset,
+    BrokerOffset, ChainSwitch, ClusterId, Holding, Log, Logs, OPEN, Places, Rule, Span, Stage, VirtualOffset,
     switch::GapMark,
 };
 use crate::cluster::LogOffsets;
 use crate::limits::COPY_SHORT_HISTORY;
 use std::ops::Range;
+
+/// Numbers left free above a ceiling, for the markers of transactions that time out on the former cluster.
+const MARKER_ROOM: i64 = 100;
 
 impl ChainSwitch {
     /// Replaces the polled ends on `to` by those that were read after its copy had ended.
@@ -60,18 +63,23 @@ impl ChainSwitch {
             topic,
             partition,
         );
-        let mut first = self.first_after(log, (shared, end.max(shared)), topic, partition);
+        let ends = (shared, end.max(shared));
+        let above_ceiling = self.ceiling(topic, partition).filter(|_| target.is_whole && !is_scattered);
+        let above_ceiling = above_ceiling.and_then(|ceiling| log.above(ceiling, ends, &spans, start));
+        let mut first = self.first_after(log, ends, above_ceiling, topic, partition);
         // A standby in sync has no other void tail.
         let has_partial_replay = matches!(target.stage(), Stage::Void(_));
         // Without a place nothing was acknowledged yet.
         let is_new = log.places(self.to).is_none() && log.own_spans().count() == 1;
-        let is_in_sync = self.in_sync.as_ref().is_some_and(|copy| copy.is_synchronous(topic))
-            && !self.unprotected.contains(topic)
+        let is_in_sync = self.protects(topic)
             && undecided.is_none()
             && (is_new || (target.is_whole && (target.diverged().is_none() || has_partial_replay)));
         for late in target.within(copied.0..end.0).into_iter().filter(|_| !target.is_void()) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.
-            if self.tables.contains(topic) && target.foreign_tail().is_none() {
+            if self.tables.contains(topic)
+                && target.foreign_tail().is_none()
+                && end.0 <= log.late_limit(&target)
+            {
                 spans.push(late);
             } else {
                 spans.push(Span { first: first.0, ..late });
@@ -112,6 +120,22 @@ impl ChainSwitch {
             if has_all || is_source { places } else { places.partial() }
         };
         Log::of(spans)?.placed(standbys.into_iter().map(after_switch).collect())
+    }
+
+    /// Whether the target was in sync for a topic.
+    pub(super) fn protects(&self, topic: &str) -> bool {
+        self.in_sync.as_ref().is_some_and(|copy| copy.is_synchronous(topic))
+            && !self.unprotected.contains(topic)
+    }
+
+    /// The offset on `from` from which on no client knows any. A journal can put records into the log that no answer has named.
+    fn ceiling(&self, topic: &str, partition: i32) -> Option<BrokerOffset> {
+        let is_replayed = self.replayed.get(topic).is_some_and(|tails| tails.contains_key(&partition));
+        let is_plain = self.in_doubt.is_empty() && !self.protects(topic) && !is_replayed;
+        let ceiling = self.ceilings.get(topic, partition).filter(|_| is_plain)?;
+        Some(BrokerOffset(
+            ceiling.max(self.exact.get(topic, partition).max(self.polled.get(topic, partition)).unwrap_or(0)),
+        ))
     }
 
     /// The places of the target, and those of the standbys afterwards. A replayed tail is hidden on the source,
@@ -177,6 +201,7 @@ impl ChainSwitch {
         &self,
         log: &Log,
         (shared, end): (VirtualOffset, VirtualOffset),
+        above_ceiling: Option<VirtualOffset>,
         topic: &str,
         partition: i32,
     ) -> VirtualOffset {
@@ -188,6 +213,26 @@ impl ChainSwitch {
             Some(known) => log.with_room(known),
             None => log.in_doubt(log.open_start(), self.seconds),
         };
-        above.max(end.with_room())
+        above_ceiling.unwrap_or(above.max(end.with_room()))
+    }
+}
+
+impl Log {
+    /// The first new number if the ceiling is known. The target has the log's records up to `shared` in the spans `kept`, and its own up to `end`.
+    /// `None`: no span would say where the gap begins, so [its end has to](Self::shown_start).
+    fn above(
+        &self,
+        ceiling: BrokerOffset,
+        (shared, end): (VirtualOffset, VirtualOffset),
+        kept: &[Span],
+        start: impl Fn(ClusterId) -> i64,
+    ) -> Option<VirtualOffset> {
+        let known = self.virtual_offset(ceiling).max(end);
+        let has_records = kept.iter().any(|span| span.end > span.real.max(start(span.cluster)));
+        // After a switch to a third cluster, only a gap shows that the numbers of the former one's tail are taken.
+        if known == shared && (self.all_places().len() == 1 || !has_records) {
+            return Some(shared);
+        }
+        has_records.then(|| known.saturating_add(MARKER_ROOM))
     }
 }

@@ -49,6 +49,11 @@ impl Repeat {
             && places.and_then(Places::open).map(|of| (of.first, of.real)) == Some(self.place)
     }
 
+    /// The first offset of the new place.
+    pub fn start(&self) -> i64 {
+        self.place.1
+    }
+
     /// That of the new place.
     pub fn shift(&self) -> i64 {
         self.place.0 - self.place.1

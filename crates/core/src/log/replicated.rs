@@ -31,6 +31,14 @@ impl Log {
             && places.within(rest.first..rest.number(rest.end)).is_empty()
     }
 
+    /// Where the gap ends that was left for the late records of a standby. A tail that reaches beyond it has the numbers of other records.
+    pub(super) fn late_limit(&self, places: &Places) -> i64 {
+        let begin = places.diverged().max(places.open().map(|open| open.first)).unwrap_or(OPEN);
+        let ends = std::iter::once(0).chain(self.spans().iter().map(|span| span.number(span.end)));
+        let behind_gap = self.spans().iter().zip(ends).find(|(span, end)| span.first > begin.max(*end));
+        behind_gap.map_or(self.open(), |(span, _)| span).first
+    }
+
     /// The log with these places of a standby. `None`: it cannot have any now.
     pub fn with_places(&self, places: Places) -> Option<Self> {
         let standby = places.cluster;

@@ -11,7 +11,7 @@
 //! Each [`Rule`] holds, unless the simulator has switched it off to prove that it is needed.
 
 use super::{
-    BrokenLog, ChainSwitch, Logs, Prepared, Rule, Topics,
+    BrokenLog, ChainSwitch, Logs, Places, Prepared, Rule, Topics,
     settings::{APPEND_TIME, Ledger, TIMESTAMP_TYPE},
 };
 use crate::{TopicPartition, cluster::LogOffsets, config::CopyConfig};
@@ -90,6 +90,8 @@ pub struct Readings {
     pub copied: LogOffsets,
     /// See [`ChainSwitch::settled`].
     pub settled: Option<LogOffsets>,
+    /// The places on the target that an [intrusion](super::Intrusion) has changed.
+    pub places: Vec<(TopicPartition, Places)>,
     /// For a target in sync: the topics that it lacks now. A new leader may only just have learnt of one that its predecessor has created there.
     pub deleted: Option<BTreeSet<Arc<str>>>,
 }
@@ -144,7 +146,7 @@ impl Situation {
         let (ends, in_sync) = (self.ends(), self.in_sync().cloned());
         let Self {
             planned,
-            logs: before,
+            logs: mut before,
             mut topics,
             departure,
             former,
@@ -170,6 +172,7 @@ impl Situation {
         if let Some((deleted, target)) = readings.deleted.zip(switch.live.get_mut(&switch.to)) {
             target.deleted.retain(|topic| deleted.contains(topic));
         }
+        readings.places.iter().for_each(|(key, places)| before.set_places(key, places));
         switch.take_copied_ends(&before, &readings.copied);
 
         note_departure(&mut topics, &switch, &departure);

@@ -14,6 +14,7 @@ pub(crate) mod error_text;
 pub(crate) mod group_offsets;
 mod intake;
 mod kept_slots;
+pub(crate) mod named_ends;
 pub(crate) mod numbers;
 mod recent_topics;
 pub mod renaming;

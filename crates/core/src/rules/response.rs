@@ -4,7 +4,8 @@
 //! translated in every api and version, also in those that no rule mentions.
 
 use super::{
-    Context, acknowledgement, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders, rule,
+    Context, acknowledgement, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders,
+    named_ends::NamedEnds, rule,
 };
 use crate::{observe::signal::Moved, support::error};
 use pointsman_wire::{
@@ -57,6 +58,9 @@ pub fn translate(
     cx: &Context<'_>,
     editor: &mut Editor,
 ) -> Result<Translated, DecodeError> {
+    if let Some(named) = NamedEnds::of(ApiKey(message.key), cx) {
+        named.read(version, body, cx)?;
+    }
     if ApiKey(message.key) == ApiKey::PRODUCE
         && foreign.is_empty()
         && acknowledgement::translate(version, body, cx, editor.without_walk()).is_some()

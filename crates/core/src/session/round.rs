@@ -160,6 +160,11 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Result<(), DecodeError> {
+        if let Some(cx) = self.views.of(peer)
+            && let Some(named) = crate::rules::named_ends::NamedEnds::of(key, &cx)
+        {
+            named.read(version, &frame[super::complete::body_at(key, version, &frame)?..], &cx)?;
+        }
         let (_, mut answer) = value::decode_response(key.0, version, &frame.freeze().slice(4..))?;
         if has_moved(&answer) {
             self.forget_coordinator(peer, group, Complaint::Failed);

@@ -37,6 +37,11 @@ pub struct Foreign {
 }
 
 impl Holder {
+    /// Whether the chain keeps its records of a topic on a shared cluster apart from those of the present chain.
+    pub fn has_alias(&self, topic: &str, cluster: &str) -> bool {
+        self.placements.alias(topic, self.id, cluster).is_some()
+    }
+
     /// The placement of a topic that is on the chain, or has left it and is not retired.
     pub fn get(&self, topic: &str) -> Option<&Placement> {
         self.placements.topics.get(topic).filter(|placement| placement.holders.contains_key(&self.id))

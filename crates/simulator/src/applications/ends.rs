@@ -1,7 +1,7 @@
 //! Readers without a group that ask for the start and the end of each partition, and note the answers for the judge.
 
 use super::{Applications, Notes, READERS, Topic, client, error};
-use crate::{known, log, machine::Machine, sys, variety::EndReader};
+use crate::{log, machine::Machine, sys, variety::EndReader};
 use pointsman_sandbox::client::{
     ClientConfig, ClientError, Event, batch::decode, codes, connection::Connection, transaction::error_code,
 };
@@ -52,9 +52,9 @@ struct Client {
 }
 
 impl Applications {
-    /// An event begins that may have an asynchronous failover.
+    /// An event begins after which offsets may jump by millions. Operators then lift the limits of engines.
     pub(crate) fn expect_gap(&self) {
-        self.has_gap.store(known::avoids("small-steps-after-a-failover"), Relaxed);
+        self.has_gap.store(true, Relaxed);
     }
 
     /// It begins at offset 0, so the topic must be new.

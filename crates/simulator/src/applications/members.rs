@@ -10,12 +10,6 @@ impl Applications {
         self.setup.variety.protocol == GroupProtocol::Consumer && self.setup.has_topic_ids
     }
 
-    /// Members that start from now on use the classic protocol, without an instance id.
-    pub(crate) fn make_members_plain(&mut self) {
-        self.setup.variety.is_static = false;
-        self.setup.variety.protocol = GroupProtocol::Classic;
-    }
-
     /// The settings of one further member.
     pub(super) fn member(&self, config: &ConsumerConfig) -> ConsumerConfig {
         let instance = format!("instance-{}", self.started_members.fetch_add(1, Relaxed));

@@ -45,6 +45,26 @@ pub(super) const ALL: &[Case] = &[
         uncopied,
         &[KILL, RETURN.pause(3_000), QUIET.fault(0, CRASH), logged("OffsetCommit: UNKNOWN_MEMBER_ID")],
     ),
+    case("member-joins-a-fleet-at-a-switch", fleet, super::JOIN_AT_A_SWITCH),
+    case(
+        "heartbeating-member-joins-at-a-switch",
+        |usual| {
+            let mut setup = fleet(usual);
+            setup.variety.protocol = pointsman_sandbox::client::GroupProtocol::Consumer;
+            setup
+        },
+        super::JOIN_AT_A_SWITCH,
+    ),
+    case(
+        "fleet-fails-over-after-a-stray-write",
+        fleet,
+        &[SWITCH, Step::of(Event::Stray { is_resent: true }).pause(50), SUDDEN],
+    ),
+    case(
+        "standby-in-sync-has-a-stray-write",
+        |usual| synchronous(fleet(usual)),
+        &[SWITCH, Step::of(Event::Stray { is_resent: true }).pause(0), SUDDEN],
+    ),
     case("member-joins-before-a-switch", fleet, &[ADD_MEMBERS.pause(0), SWITCH]),
     // The leader of a group learns of the new partition at the switch, and joins again without being asked.
     case(

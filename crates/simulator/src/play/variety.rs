@@ -5,7 +5,7 @@ use crate::{
     applications::{IDLE_TOPIC, Topic},
     change::{At, Change},
     known,
-    plan::{Event, Fault, Step},
+    plan::{Ending, Event, Step},
     setup::Synchronous,
     stage::Stage,
     sys::clock::{self, Clocks},
@@ -28,7 +28,6 @@ impl Play {
         // The status gives the time of a failback by the clock of the leader, and does not say who that was.
         clock::set(Clocks { instances_agree: self.stage.setup.fails_back, ..variety.clocks });
         self.applications.hand_over(variety.skews_ms[0]);
-        self.avoid_faults_of_members(steps);
         if variety.idle.is_some() {
             self.stage.create_topic(self.stage.setup.chains.len() - 1, IDLE_TOPIC, 2, false)?;
             self.idle = Some(self.applications.add_topic(IDLE_TOPIC, 2, false));
@@ -57,8 +56,9 @@ impl Play {
         }
     }
 
-    pub(super) fn begin_step(&self, step: &Step) {
-        if self.may_leave_records(step.event) {
+    pub(super) fn begin_step(&mut self, step: &Step) {
+        self.is_disturbed |= !keeps_ceilings(step);
+        if self.is_disturbed && self.may_leave_records(step.event) {
             self.applications.expect_gap();
         }
     }
@@ -122,34 +122,16 @@ impl Play {
             _ => !leaves_groups_alone(event),
         }
     }
+}
 
-    /// It needs a group that returns to a cluster which still lists its member.
-    fn avoid_faults_of_members(&mut self, steps: &[Step]) {
-        let may_return = steps.iter().map(|step| self.rejoins(step.event)).sum::<usize>() > 1;
-        let restarts = |step: &Step| {
-            matches!(step.fault, Some((_, Fault::Restart { .. } | Fault::Crash { .. } | Fault::Disk(_))))
-        };
-        let restarts_in_failover = |step: &Step| matches!(step.event, Event::Lose { .. }) && restarts(step);
-        if may_return
-            && steps.iter().any(restarts_in_failover)
-            && self.stage.setup.shares_clusters()
-            && known::avoids("stale-member-on-a-shared-cluster")
-        {
-            self.applications.make_members_plain();
+/// Whether all instances live on and read all ends, so that a failover knows which offsets clients have seen.
+fn keeps_ceilings(step: &Step) -> bool {
+    step.fault.is_none()
+        && match step.event {
+            Event::Lose { ending, .. } => !matches!(ending, Ending::Overslept | Ending::SilentSite),
+            Event::Quiet | Event::Switch { .. } | Event::Return | Event::LoseStandby { .. } => true,
+            _ => false,
         }
-    }
-
-    /// How often an event may make groups join again. 2 also stands for more, and for a join on the same cluster.
-    fn rejoins(&self, event: Event) -> usize {
-        let setup = &self.stage.setup;
-        let is_simple = setup.has_standbys() && !setup.fails_back && setup.chains.len() == 1;
-        match event {
-            Event::Switch { .. } | Event::Lose { .. } if is_simple => 1,
-            Event::Return | Event::LoseStandby { .. } if setup.is_replicated && setup.chains.len() == 1 => 0,
-            _ if leaves_groups_alone(event) => 0,
-            _ => 2,
-        }
-    }
 }
 
 fn leaves_groups_alone(event: Event) -> bool {

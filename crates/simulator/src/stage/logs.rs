@@ -9,7 +9,7 @@ use pointsman_core::log::{
 use pointsman_sandbox::{Action, Cluster, Injected, client::batch::decode};
 use pointsman_wire::{ApiKey, BatchHeader};
 use std::{collections::HashSet, sync::Arc, time::Duration};
-use tokio::time::sleep;
+use tokio::{sync::watch::Receiver, time::sleep};
 use tokio_util::sync::CancellationToken;
 
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
@@ -118,8 +118,9 @@ impl Stage {
             return;
         }
         let (interval, expires) = (self.setup.scaled(COMPACTION_INTERVAL), self.setup.expires_tombstones());
+        let times = (interval, self.uncleaned_until.subscribe());
         self.machine
-            .spawn(cluster, compact(self.clusters[cluster].clone(), self.real(table), interval, expires));
+            .spawn(cluster, compact(self.clusters[cluster].clone(), self.real(table), times, expires));
     }
 }
 
@@ -209,10 +210,18 @@ fn ids_from(batch: &FetchedBatch<'_>, start: i64) -> Vec<String> {
 }
 
 /// Kafka counts a tombstone's time from the first run that finds it. So one that has waited in its producer is not gone sooner.
-async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration, expires: bool) {
+async fn compact(
+    cluster: Arc<Cluster>,
+    topic: String,
+    (interval, uncleaned_until): (Duration, Receiver<Duration>),
+    expires: bool,
+) {
     let mut runs = Vec::new();
     loop {
         sleep(interval).await;
+        if sys::now() < *uncleaned_until.borrow() {
+            continue;
+        }
         let kept_ms = cluster.tombstones_ms(&topic).filter(|_| expires);
         let horizon = kept_ms.map_or(i64::MIN, |kept_ms| sys::clock::true_ms() - kept_ms);
         runs.push((sys::clock::true_ms(), cluster.ends(&topic)));

@@ -48,9 +48,18 @@ pub(crate) struct Member {
     pub(crate) host: String,
     /// `None`: it is not that of a consumer.
     pub(crate) assignment: Option<Assignment>,
+    /// Only with KIP-848.
+    pub(crate) subscription: Vec<String>,
 }
 
 impl Group {
+    /// The topics that its members read, as far as they are named. One can be named several times.
+    pub(crate) fn topics(&self) -> impl Iterator<Item = &String> {
+        self.members.iter().flat_map(|member| {
+            member.assignment.iter().flatten().map(|(topic, _)| topic).chain(&member.subscription)
+        })
+    }
+
     /// Whether each member of the same group on another cluster is a member here too. Static members and those that join by heartbeats show that.
     pub(crate) fn has_all_of(&self, other: &Self) -> bool {
         let identity = |member: &Member| member.instance_id.clone().unwrap_or_else(|| member.id.clone());
@@ -128,6 +137,12 @@ impl Admin<'_> {
             client_id: of.str("ClientId").into(),
             host: of.str("ClientHost").into(),
             assignment: assignment_of(group, of),
+            subscription: of
+                .array("SubscribedTopicNames")
+                .iter()
+                .filter_map(Value::as_str)
+                .map(Into::into)
+                .collect(),
         };
         let group = |of: &Struct| Group {
             id: of.str("GroupId").into(),

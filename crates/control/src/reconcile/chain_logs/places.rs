@@ -7,10 +7,10 @@ use crate::{
 };
 use pointsman_core::{
     Now, TopicPartition,
-    cluster::LogOffsets,
+    cluster::{Growth, LogOffsets},
     failover::moves::Step,
     fleet::{Copying, InUse},
-    limits::{COPY_REQUEST, ENDS_WAIT},
+    limits::{COPY_REQUEST, ENDS_WAIT, GROWTH_REPORTED},
     log::{
         ClusterId, Log, PendingDeletions, Places, Replay, ReplayStage, SeenCorrections, SeenDeletions,
         migration::Placements,
@@ -53,7 +53,11 @@ pub(crate) struct Copiers {
     pub(crate) ending: Vec<TaskTracker>,
     /// What they had in use, by standby, until the next copier starts.
     pub(crate) in_use: BTreeMap<Arc<str>, InUse>,
+    /// See [`Report::copied`](pointsman_core::fleet::Report::copied).
+    pub(crate) copied: BTreeMap<Arc<str>, LogOffsets>,
     pub(crate) others: Copying,
+    /// During a fence in a fleet: the cluster that the chain leaves, with what this instance reports of it.
+    pub(crate) growth: Option<(Arc<str>, Growth)>,
     /// Whether topics that begin with `__` can have logs; `None`: the logs were not searched for them yet.
     pub(crate) tracks_all: Option<bool>,
     /// What the clients of this instance have deleted, and those of the others.
@@ -106,6 +110,7 @@ impl Copiers {
     /// Ends the copiers that serve none of these pairs, and leaves in `pairs` those that need a new one.
     pub(crate) fn keep_only(&mut self, pairs: &mut Vec<[Side; 2]>) {
         self.in_use.clear();
+        self.copied.clear();
         self.running.retain(|copier| pairs.iter().any(|pair| copier.serves(pair)));
         pairs.retain(|pair| !self.running.iter().any(|copier| copier.serves(pair)));
     }
@@ -122,7 +127,10 @@ impl Copiers {
     /// On a follower: ends those that copy from another cluster than the active one.
     pub(crate) fn end_fenced(&mut self, active: Option<&Arc<str>>, now: Now) {
         for copier in self.running.extract_if(.., |copier| active != Some(&copier.clusters()[0].name)) {
-            let (standby, (writes, own)) = (copier.clusters()[1].name.clone(), copier.end());
+            let (standby, copied) = (copier.clusters()[1].name.clone(), copier.vouched());
+            let (writes, own) = copier.end();
+            self.copied
+                .extend((1..=GROWTH_REPORTED).contains(&copied.len()).then(|| (standby.clone(), copied)));
             let in_use = own.map(|own| own.with(&self.others.of_former(now)));
             self.in_use.extend(in_use.filter(InUse::fits_report).map(|in_use| (standby, in_use)));
             self.ending.push(writes);
@@ -159,7 +167,7 @@ impl Copiers {
                         );
                         LogOffsets::default()
                     });
-                    CopiedEnds { known, settled: None }
+                    CopiedEnds { known, ..CopiedEnds::default() }
                 }
                 (None, None) => CopiedEnds::default(),
             }

@@ -29,7 +29,8 @@ use super::{
     events::Event,
     membership::{Commands, Figures, Fleet, FleetEffect, MigrationNotes, TrafficNotes, VerdictNotes},
     one_log::{
-        copiers::{copier_reports, topics_in_use},
+        copiers::{copied_ends, copier_reports, topics_in_use},
+        growth::growth_reports,
         synchronous::transactional_topics,
     },
     peering::Peering,
@@ -400,6 +401,8 @@ impl Fleet {
             ),
             transactional: transactional_topics(local),
             in_use: topics_in_use(local),
+            copied: copied_ends(local),
+            growth: growth_reports(local),
             roll_call: Some(self.relay.roll_call()),
             migrations: self.migrations.notice.clone(),
         };

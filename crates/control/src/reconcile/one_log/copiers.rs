@@ -12,13 +12,13 @@ use crate::{
     clock::Clock,
     kafka::Side,
     replication::{
-        Around, Copier, Request, Share, View, origins,
+        Around, Copier, Request, Share, Sharer, View, origins,
         resumed::{Interlude, Resumed},
     },
 };
 use pointsman_core::{
     Now,
-    cluster::{health::Standing, topology::is_cluster_local},
+    cluster::{LogOffsets, health::Standing, topology::is_cluster_local},
     config::{ClusterAccess, Replication},
     fleet::{Copiers, CopyId, InUse, Others, Permission, Report},
     log::{ClusterId, Logs, Rule},
@@ -407,9 +407,34 @@ impl Chain {
             has_manifests: published.synchronous.is_none() && self.agree_on_journal(cx),
             shared: others.flat_map(|other| &other.clusters).filter_map(|name| logs.id(name)).collect(),
             exclusive: exclusive.filter_map(|name| logs.id(name)).collect(),
+            sharers: self.clusters.iter().flat_map(|name| self.sharers_for_copiers(cx, name)).collect(),
+            hosts: cx
+                .virtual_clusters
+                .iter()
+                .find(|of| self.is_of(&of.config.name))?
+                .routes
+                .clone()
+                .map(|routes| Arc::new(move |group: &str| routes.groups.chain_of(group).0 == place) as _),
             serving: serving.filter_map(|name| logs.id(name)).collect(),
             published: published.clone(),
         })
+    }
+
+    fn sharers_for_copiers(&self, cx: &Context<'_>, cluster: &Arc<str>) -> Vec<Sharer> {
+        let Some(id) = self.one_log.as_ref().and_then(|logs| logs.id(cluster)) else { return Vec::new() };
+        let logs = |other: &Chain| {
+            let mut chains = cx.chains(self).filter(|of| of.is_of(self.id.virtual_cluster()));
+            let place = chains.position(|of| of.id == other.id)?;
+            let snapshot = cx.decisions.snapshots.borrow();
+            snapshot.virtual_cluster(self.id.virtual_cluster())?.chains.get(place)?.one_log.clone()
+        };
+        let sharer = |(other, name): (&Chain, &Arc<str>)| Sharer {
+            cluster: id,
+            name: name.clone(),
+            logs: logs(other),
+            refills: other.one_log.iter().flat_map(|of| &of.copiers.running).map(Copier::refills).collect(),
+        };
+        self.sharers(cx, cluster).map(sharer).collect()
     }
 
     fn copied_access(&self, cx: &Context<'_>) -> Arc<[(ClusterId, ClusterAccess)]> {
@@ -486,5 +511,11 @@ pub(in super::super) fn copier_reports(local: &Local<'_>) -> BTreeMap<Arc<str>, 
 /// See [`Report::in_use`].
 pub(in super::super) fn topics_in_use(local: &Local<'_>) -> BTreeMap<Arc<str>, BTreeMap<Arc<str>, InUse>> {
     let all = local.chains.iter().filter_map(|of| Some((of.id.name(), &of.one_log.as_ref()?.copiers.in_use)));
+    all.filter(|(_, of)| !of.is_empty()).map(|(name, of)| (name.into(), of.clone())).collect()
+}
+
+/// See [`Report::copied`].
+pub(in super::super) fn copied_ends(local: &Local<'_>) -> BTreeMap<Arc<str>, BTreeMap<Arc<str>, LogOffsets>> {
+    let all = local.chains.iter().filter_map(|of| Some((of.id.name(), &of.one_log.as_ref()?.copiers.copied)));
     all.filter(|(_, of)| !of.is_empty()).map(|(name, of)| (name.into(), of.clone())).collect()
 }

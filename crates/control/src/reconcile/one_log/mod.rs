@@ -3,6 +3,7 @@
 pub(super) mod copiers;
 mod exceptions;
 pub(super) mod following;
+pub(super) mod growth;
 mod inquiries;
 mod members;
 mod plan;

@@ -36,6 +36,7 @@ impl Chain {
         };
         let mut switch = self.plan(cx, to, generation + 1)?.switch;
         switch.live.remove(&switch.from);
+        switch.ceilings = super::growth::expected_ceilings(&source.shared.ends, now);
         switch.in_sync = self.in_sync_since(to).map(|_| self.copy.clone());
         let (ends, before) = (&switch.live.get(&switch.to)?.ends, logs.logs().clone());
         switch.settled = logs.copiers.to(to).map(|_| ends.clone());

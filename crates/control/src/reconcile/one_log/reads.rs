@@ -83,7 +83,7 @@ impl Reads {
             readings.table_ends = Some(timeout(LIMIT, ends).await.unwrap_or_default());
         }
         // By now records with acks=1 are visible, so late ones can be compared with them.
-        let CopiedEnds { known, settled } = match closed {
+        let CopiedEnds { known, settled, places, .. } = match closed {
             Some(ends) => ends,
             None => copies.await,
         };
@@ -91,6 +91,6 @@ impl Reads {
             restore_append_time(target, topics).await;
         }
         let deleted = self.in_sync.map(|(id, target, topics)| topics.deleted(id, &target.topology.load()));
-        Readings { copied: known, settled, deleted, ..readings }
+        Readings { copied: known, settled, places, deleted, ..readings }
     }
 }

@@ -53,8 +53,22 @@ impl Chain {
 
     pub(super) fn gather(&self, cx: &Context<'_>, to: &str, moving: Move, now: Now) -> Option<Gathered> {
         let logs = self.one_log.as_ref()?;
-        let Plan { switch, clusters, returned, gone, topics } = self.plan(cx, to, moving.generation())?;
+        let Plan { mut switch, clusters, returned, gone, topics } = self.plan(cx, to, moving.generation())?;
         let former = cx.monitor(&logs.name(switch.from));
+        match former
+            .filter(|_| self.wants_copies() && switch.from != switch.to)
+            .map(|of| self.ceilings(cx, of))
+        {
+            Some(Ok(ceilings)) => switch.ceilings = ceilings,
+            Some(Err(why)) if moving.kind() == Kind::Failover && self.in_sync_since(to).is_none() => {
+                tracing::warn!(
+                    virtual_cluster = self.id.name(),
+                    "offsets jump by a million or more, because nobody knows which ones clients have seen: {why}; restart a job that limits \
+                 its steps by offsets once without that limit"
+                )
+            }
+            _ => {}
+        }
         let mut before = logs.logs().clone();
         gone.iter().for_each(|topic| before.remove(topic));
         let standby = self.standby_of(cx, &switch);

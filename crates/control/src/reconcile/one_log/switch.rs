@@ -19,11 +19,12 @@ use super::{
 };
 use crate::{
     kafka::Side,
-    replication::Repeats,
+    replication::{Intrusions, Repeats},
     tasks::{catch_panic, spawn_blocking},
 };
 use pointsman_core::{
     Now,
+    cluster::LogOffsets,
     failover::moves::{Kind, Move, Step},
     limits::{FENCE_WAIT, MANY_PARTITIONS},
     log::{
@@ -120,15 +121,18 @@ impl Chain {
         let standby = self.standby_of(cx, &situation.planned);
         let reads = Reads::begin(cx, logs, &situation, moving, standby.clone());
         let (id, standby) = (self.id.clone(), standby.filter(|_| self.wants_copies()));
-        let repeats = standby.clone().and_then(|target| self.repeats(cx, &situation, target));
+        let repairs = standby.clone().and_then(|target| {
+            Some((self.intrusions(cx, &situation, target.clone()), self.repeats(cx, &situation, target)?))
+        });
 
         let Some(logs) = &mut self.one_log else { return };
         (logs.moving, logs.sync.loss) = (Some(moving), loss);
         let copies = logs.copiers.settle(to, moving.kind() == Kind::InPlace, elsewhere, standby);
         let copies = async move {
             let mut ends = copies.await;
-            if let Some(repeats) = repeats {
-                Box::pin(repeats.complete(&mut ends)).await;
+            if let Some((intrusions, repeats)) = repairs {
+                let repairs = Box::pin(intrusions.repairs(&ends)).await;
+                Box::pin(repeats.complete(repairs, &mut ends)).await;
             }
             ends
         };
@@ -148,7 +152,21 @@ impl Chain {
         });
     }
 
-    /// `None`: no copy on the target repeats records.
+    fn intrusions(
+        &self,
+        cx: &Context<'_>,
+        Situation { planned, logs, .. }: &Situation,
+        target: Side,
+    ) -> Intrusions {
+        let mut vouched = LogOffsets::default();
+        let reported =
+            cx.others().filter_map(|(_, of)| of.copied.get(self.id.name())?.get(&target.cluster.name));
+        reported.for_each(|ends| vouched.merge(ends, i64::max));
+        let tables = &planned.tables | &planned.maybe_tables;
+        Intrusions { target, logs: logs.clone(), tables, vouched, now: cx.now() }
+    }
+
+    /// `None`: this instance has no permit.
     fn repeats(
         &self,
         cx: &Context<'_>,
@@ -162,8 +180,7 @@ impl Chain {
         });
         let due =
             Vec::from_iter(due.map(|(topic, repeat)| ((topic.clone(), repeat.partition()), repeat.clone())));
-        let around = (!due.is_empty()).then(|| self.around_copier(cx))??;
-        Some(Repeats { target, due, has_permit: around.has_permit })
+        Some(Repeats { target, due, searched: Vec::new(), has_permit: self.around_copier(cx)?.has_permit })
     }
 
     /// Reports the outcome of `work`, whatever it is. Logs that must be stored wait until the store has taken their fence, because until then

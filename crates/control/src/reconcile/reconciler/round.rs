@@ -153,6 +153,8 @@ impl Reconciler {
             Event::Fleet(news) => self.on_news(*news),
             Event::Peer(from, news) => self.drive_fleet(|fleet, local| fleet.on_peer(local, from, news)),
             Event::Passed(generation) => {
+                let now = self.around.clock.now();
+                self.chains.iter_mut().for_each(|chain| chain.keep_growth(&self.clusters, now));
                 self.with_fleet(|fleet, local| fleet.on_passed(local, generation));
             }
             Event::Stored(generation) => self.decisions.stored = self.decisions.stored.max(generation),

@@ -100,6 +100,10 @@ impl<'a> Plan<'a> {
         let log = self.published.logs.get(topic, *index).filter(|log| log.places(standby).is_some());
         let Some(log) = log.filter(|_| is_own(present)) else { return CommitStep::Keep };
         let present = present.and_then(|entry| self.corrected(key, link.source.id, entry));
+        if let Some(direct) = present.filter(|entry| entry.stamp.is_none()) {
+            // Its group may come to Pointsman after a failover.
+            link.source.cluster.ends.note_commit(topic, *index, direct.offset);
+        }
         let end = link.end_of_copy(key, link.partitions().get(key)).unwrap_or(0);
         // Migrations write their checkpoints directly on any cluster.
         let is_ruled = is_own(found) && self.group != COPY_GROUP;

@@ -8,7 +8,10 @@ use super::{
     write::{DELETED, write},
 };
 use crate::{
-    kafka::{CallError, Coordinators, admin::groups::Commits},
+    kafka::{
+        CallError, Coordinators,
+        admin::groups::{Commits, Protocol},
+    },
     replication::{journal::gate, link::Fault},
 };
 use pointsman_core::{
@@ -357,18 +360,33 @@ impl Turn<'_> {
             self.known.members.note_write();
             return link.target.part(Some(answer));
         }
-        if link.view().serving.contains(&link.target.id) {
+        let is_own = link.view().exclusive.contains(&link.target.id) || self.has_own_members().await?;
+        if !is_own && link.view().serving.contains(&link.target.id) {
             let why = "the group has members there, and only their next commit can bring its position";
             return if self.follows_alone(writes, found) { Ok(()) } else { Err(link.target.transient(why)) };
         }
         let mut replaced = writes.keys().filter_map(|log| read(found.get(log)?));
         let may_be_direct = replaced.any(|entry| entry.stamp.is_none()) || self.plan.has_direct_reader(found);
-        let unblocked = self.unblock(may_be_direct).await;
+        let unblocked = self.unblock(may_be_direct, is_own).await;
         if self.plan.has_positions(writes, found) {
             Ok(())
         } else {
             unblocked.and(link.target.part(Some(answer)))
         }
+    }
+
+    /// Whether the members on a shared standby cannot have joined through another chain.
+    async fn has_own_members(&mut self) -> Result<bool, Fault> {
+        let Plan { link, group, .. } = *self.plan;
+        let ((side, mut admin), view) = (self.target.of(group).await?, link.view());
+        let Some(found) = side.members(&mut admin, group).await? else { return Ok(false) };
+        let is_in_mesh = view.sharers(side.id).all(|sharer| sharer.logs.is_some());
+        let is_copied = |topic: &String| view.has_settings_copied(topic) && view.logs.of(topic).is_some();
+        let has_own_topics = found.topics().next().is_some() && found.topics().all(is_copied);
+        Ok(match view.hosts.as_ref().filter(|_| found.protocol == Protocol::Classic) {
+            Some(hosts) => hosts(group) && (is_in_mesh || has_own_topics),
+            None => has_own_topics,
+        })
     }
 
     /// Whether the standby has at least the positions of the last turn. Sessions write there in the name of the group's members.
@@ -384,7 +402,8 @@ impl Turn<'_> {
     /// Removes members that the standby does not expire. After a failover they would keep their partitions.
     ///
     /// `may_be_direct`: a commit there has no stamp. A consumer that bypasses Pointsman would rejoin at the copied position, and skip records.
-    async fn unblock(&mut self, may_be_direct: bool) -> Result<(), Fault> {
+    /// `is_own`: no other chain has sent them there.
+    async fn unblock(&mut self, may_be_direct: bool, is_own: bool) -> Result<(), Fault> {
         let Plan { link, group, .. } = *self.plan;
         let (members, standby) = (&link.around.members, &link.target.cluster.name);
         let since = match self.known.members {
@@ -404,8 +423,8 @@ impl Turn<'_> {
             let present = active.members(&mut coordinator, group).await?;
             Ok::<_, Fault>(present.is_some_and(|present| present.has_all_of(&found)))
         };
-        let has_clients = !link.view().exclusive.contains(&side.id)
-            || found.members.iter().any(|member| members.has_joined(standby, group, &member.id));
+        let may_commit = |id| members.has_stayed(standby, &link.source.cluster.name, group, id);
+        let has_clients = !is_own || found.members.iter().any(|member| may_commit(&member.id));
         let is_early = link.now() < since + if has_clients { BLOCKED_BY_CLIENTS } else { BLOCKED };
         // Those of a former process need no time to show that they are gone, if they have joined on the active cluster.
         if is_early && (has_clients || may_be_direct || !has_moved().await?) {

@@ -21,6 +21,7 @@ impl Survey {
                 true => Err(self.link.target.transient("it has the former topic of this name")),
                 false => Ok(()),
             },
+            Condition::FormerChains => self.check_former_chains(subject).await,
             Condition::Settled => self.check_scattered(subject).await,
         }
     }
@@ -29,6 +30,18 @@ impl Survey {
     async fn check_identity(&mut self, Subject { key, .. }: &Subject) -> Result<(), Fault> {
         cuts::exclude(&self.link, key, self.source.present_epoch(key).await?)?;
         self.target.present_epoch(key).await.map(drop)
+    }
+
+    async fn check_former_chains(&mut self, Subject { key, facts, .. }: &Subject) -> Result<(), Fault> {
+        let (view, standby) = (self.link.view(), &self.link.target);
+        if view.sharers(standby.id).any(|sharer| sharer.is_refilling(key)) {
+            return Err(standby.transient("it gets the records from before the migration first"));
+        }
+        let offsets = self.target.offsets(std::slice::from_ref(key)).await.remove(key);
+        match offsets.is_some_and(|offsets| offsets.end == facts.target.end) {
+            true => Ok(()),
+            false => Err(standby.transient("its end has moved")),
+        }
     }
 
     /// Whether the standby has records of a former topic of this name. It is asked, because its polled ends may be older than those.

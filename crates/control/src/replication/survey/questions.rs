@@ -78,6 +78,7 @@ impl Subject {
             is_wanted: (view.wants)(topic),
             is_synchronous: link.covers(topic),
             is_table: view.topics.is_table(topic),
+            has_former_chain: view.sharers(link.target.id).any(|sharer| sharer.was_home(key)),
             has_ids: [&link.source, &link.target]
                 .iter()
                 .all(|side| side.topic_id(topic).is_some_and(|id| !id.is_nil())),

@@ -241,6 +241,15 @@ impl Members {
         })
     }
 
+    /// Whether a group's last round was on another cluster, and none of its members has begun to join again. Then one that joins is new.
+    pub(crate) fn is_left_behind(&self, serving: &str, group: &str, joining: &str) -> bool {
+        self.table().groups.peek(&without_cluster(group)).is_some_and(|known| {
+            let last = || known.owners.members.iter().filter(|owner| owner.round == known.owners.last);
+            last().any(|owner| !owner.is_disowned && *owner.cluster != *serving)
+                && last().all(|owner| !owner.has_followed && *owner.id != *joining)
+        })
+    }
+
     /// Whether a member is known to have joined before this generation.
     pub(crate) fn joined_before(&self, group: &str, id: &str, generation: u64) -> bool {
         self.table().owner(group, id).is_some_and(|owner| owner.round.0 < generation)

@@ -68,6 +68,28 @@ impl Members {
         !self.table().groups.iter().any(|(_, group)| group.members.iter().any(is_awaited))
     }
 
+    /// The other members that join by heartbeats, and still read partitions that they got on another cluster.
+    pub(crate) fn readers_elsewhere(
+        &self,
+        serving: &Arc<str>,
+        group: &str,
+        joining: &str,
+        now: Now,
+    ) -> Vec<String> {
+        let table = self.table();
+        let former = table.left.keys().filter(|cluster| *cluster != serving);
+        let members = former.filter_map(|cluster| table.groups.peek(&(cluster.clone(), group.into())));
+        let reads = |member: &&Member| {
+            member.heartbeat_api().is_some() && member.is_reading(now) && member.id != joining
+        };
+        let ids =
+            Vec::from_iter(members.flat_map(|of| &of.members).filter(reads).map(|member| member.id.clone()));
+        drop(table);
+        ids.into_iter()
+            .filter(|id| self.joined_on(serving, group, id).is_some_and(|(on, _)| on != *serving))
+            .collect()
+    }
+
     /// A member that has to join again asks for its positions in vain.
     pub(crate) fn stall(&self, serving: &Arc<str>, group: &str, id: &str) {
         self.change(serving, group, id, Member::stall);

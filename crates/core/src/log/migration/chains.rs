@@ -97,7 +97,8 @@ impl Placements {
         (holder, cluster): (ClusterId, &Arc<str>),
         places: &Places,
     ) -> Option<()> {
-        let (id, mut logs) = (self.id(cluster), self.former_logs(topic)?.to_vec());
+        let id = self.alias(topic, holder, cluster).unwrap_or_else(|| self.id(cluster));
+        let mut logs = self.former_logs(topic)?.to_vec();
         let placement = self
             .topics
             .get_mut(topic)

@@ -11,6 +11,9 @@ impl Facts {
     /// The standby must have no records that somebody may want, other than those of the log.
     pub(super) fn begin(&self) -> Asked<Step> {
         let (standby, kept) = (self.standby, self.kept());
+        if self.has_former_chain {
+            self.confirm(Condition::FormerChains)?;
+        }
         if self.log.end_on(standby).is_none() && self.is_occupied()? {
             return Ok(Step::Halt(Halt::Occupied));
         }
@@ -44,6 +47,10 @@ impl Facts {
     fn is_occupied(&self) -> Asked<bool> {
         if self.target.is_empty() {
             return self.confirm(Condition::NoFormerTopic).map(|()| false);
+        } else if self.has_former_chain
+            && let Some(Origin::Copy(_)) = self.probe(Role::Standby, self.target.end - 1)?.origin(None)
+        {
+            return Ok(false);
         }
         // A lane may have written there before it learnt that the topic was created again.
         Ok(!matches!(self.probe(Role::Standby, self.target.start)?.origin(None), Some(Origin::Misplaced(_))))

@@ -35,6 +35,8 @@ pub struct Facts {
     pub is_synchronous: bool,
     /// Whether some cluster of the chain is known to compact it.
     pub is_table: bool,
+    /// Whether a chain that the topic has left has the standby too.
+    pub has_former_chain: bool,
     /// Whether both clusters have topic ids.
     pub has_ids: bool,
     /// When clients last left the standby, in Unix time; `None`: it has never been active.
@@ -80,6 +82,8 @@ pub enum Condition {
     SameTopic,
     /// No other partition on the standby has records of a former topic of this name.
     NoFormerTopic,
+    /// Former chains have copied their records to the standby if they can, and it still ends where it was read.
+    FormerChains,
     /// Of a scattered log: all its records have their numbers, and no group has to go back.
     Settled,
 }

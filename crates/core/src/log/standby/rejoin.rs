@@ -64,14 +64,15 @@ impl Facts {
         Some(self.rest(due)).filter(|rest| self.is_table && self.log.is_passed_over(places, rest))
     }
 
-    fn deliver(&self, places: &Places, from: i64, place: Span) -> Asked<Step> {
-        let (stage, has_writer) = (places.stage(), self.memory.passes > 1);
+    fn deliver(&self, places: &Places, from: i64, mut place: Span) -> Asked<Step> {
+        let (stage, has_writer, limit) =
+            (places.stage(), self.memory.passes > 1, self.log.late_limit(places));
+        let is_beyond_gap = matches!(stage, Stage::Late(_)) && place.first >= limit;
         match stage {
-            // Without a jump its numbers are those of other records.
-            Stage::Late(_) if from >= self.log.open().first => {
-                return Ok(self.set_aside(places, from, place.real));
-            }
-            Stage::Late(_) | Stage::Void(_) if has_writer => {
+            // Without a jump, or beyond it, its numbers are those of other records.
+            Stage::Late(_) if from >= limit => return Ok(self.set_aside(places, from, place.real)),
+            Stage::Late(_) if !has_writer && !is_beyond_gap => place.end = place.offset(limit),
+            Stage::Late(_) | Stage::Void(_) if has_writer || is_beyond_gap => {
                 let kept = match self.is_spoilt(places, from)? || self.memory.delivered.matched_from.is_some()
                 {
                     true => Places::none(self.standby),

@@ -206,6 +206,7 @@ impl World {
             is_wanted: true,
             is_synchronous: false,
             is_table: false,
+            has_former_chain: false,
             has_ids: true,
             left_ms,
             now_ms: self.clock,

@@ -143,12 +143,25 @@ fn renewed_batch(
     holders.decided_batch(client, sequence, place, term)
 }
 
-/// Notes the fingerprint of the batch that these records begin with.
+/// Notes the fingerprint and the size of the batch that these records begin with.
 #[inline]
 pub(crate) fn note_forwarded(records: &[u8], place: Option<(&TopicRef, i32)>, cx: &Context<'_>) {
     if let Some((forwarded, (topic, index))) = cx.active.cluster.topology.forwarded.get().zip(place) {
         forwarded.note_batch((topic.name.as_deref().unwrap_or_default(), index), records);
     }
+    if cx.active.cluster.ends.tracks_all() {
+        note_size(records, place, cx);
+    }
+}
+
+#[inline(never)]
+fn note_size(records: &[u8], place: Option<(&TopicRef, i32)>, cx: &Context<'_>) {
+    let known = place.and_then(|(topic, index)| {
+        let topic = cx.named_topic(topic.name.as_deref()?)?;
+        (usize::try_from(index).ok()? < topic.partitions.len()).then_some((&topic.name, index))
+    });
+    let count = BatchHeader::parse(records).map(|header| header.records_count.into());
+    cx.active.cluster.ends.note_batch(known, count.unwrap_or(crate::limits::GROWTH_UNKNOWN));
 }
 
 pub(super) fn is_producer_epoch(key: ApiKey, field: u16) -> bool {

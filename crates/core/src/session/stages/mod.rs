@@ -53,7 +53,7 @@ const TRANSACTIONS: Collected = Collected::of(&[
     Key::END_TXN,
 ]);
 const CONSUMER_HEARTBEAT: Collected = Collected::of(&[Key::CONSUMER_GROUP_HEARTBEAT]);
-const JOIN: Collected = Collected::of(&[Key::JOIN_GROUP]);
+const JOIN: Collected = Collected::of(&[Key::JOIN_GROUP, Key::CONSUMER_GROUP_HEARTBEAT]);
 const COMMIT: Collected = Collected::of(&[Key::OFFSET_COMMIT]);
 const POSITIONS: Collected = COMMIT.and(&[Key::OFFSET_FETCH]);
 const WITH_GENERATION: Collected = Collected::of(&[Key::SYNC_GROUP, Key::HEARTBEAT, Key::OFFSET_COMMIT]);

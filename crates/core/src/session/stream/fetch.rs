@@ -9,6 +9,7 @@ use crate::{
     log::Section,
     rules::{
         Intake, View, error_text,
+        named_ends::NamedEnds,
         numbers::{self, response::Numbers},
         request::Scan,
     },
@@ -108,6 +109,7 @@ impl Session {
             // Nothing else looks at it any more.
             Numbered { numbers: Numbers::default(), scan: std::mem::take(&mut exchange.scan) }
         });
+        let named = NamedEnds::of(key, &view.context());
         let followers = self.reads.followers.as_ref().filter(|_| key == ApiKey::FETCH);
         let mask = Vec::new().into_iter();
         Ok(Stream {
@@ -117,6 +119,7 @@ impl Session {
             view,
             foreign,
             numbers,
+            named,
             batches: None,
             tally: None,
             redirects: followers.map(|followers| Box::new(followers.redirects(peer))),
@@ -160,6 +163,7 @@ pub struct Stream {
     foreign: Vec<Uuid>,
     /// Offsets are replaced too.
     numbers: Option<Numbered>,
+    named: Option<NamedEnds>,
     batches: Option<Batches>,
     /// What has passed, where traffic is governed.
     tally: Option<Box<Tally>>,
@@ -221,6 +225,9 @@ impl Stream {
             let bytes = &mut bytes[event.at - start..event.at - start + event.len];
             if let Some(redirects) = &mut self.redirects {
                 redirects.event(&event, bytes, &self.view.context());
+            }
+            if let Some(named) = &mut self.named {
+                named.event(&event, bytes, &self.view.context());
             }
             self.patch(&event, bytes);
             if let Some(Numbered { numbers, scan }) = &mut self.numbers
