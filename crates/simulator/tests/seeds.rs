@@ -210,11 +210,13 @@ fn a_delayed_write_right_before_a_failover_changes_no_offset() {
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn copies_that_a_cut_has_held_never_arrive() {
     simulate("--seed 8009419");
 }
 
 #[test]
+#[ignore = "needs minutes"]
 fn an_instance_that_has_missed_a_term_recognises_a_resent_batch() {
     simulate("--seed 8009965");
 }

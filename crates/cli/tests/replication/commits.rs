@@ -113,13 +113,13 @@ fn a_group_stays_when_a_cluster_returns_and_its_commits_reach_that_cluster() {
 #[test]
 fn members_that_block_a_standby_are_removed_unless_they_return_or_another_chain_has_it() {
     let mut world = World::new(3);
-    world.main += ", routes: [{ topics: 'new-*', chain: [tertiary, primary] }]";
+    world.main += ", routes: [{ topics: 'new-*', chain: [tertiary, primary], groups: routed }]";
     world.direct[PRIMARY].write(ORDERS, "a b c");
     let world = world.start();
     for standby in &world.direct[1..] {
         standby.until_read(ORDERS, "a b c");
     }
-    for group in [GROUP, "witness"] {
+    for group in [GROUP, "witness", "routed"] {
         world.client.commit(group, ORDERS, 1);
         until_copied(&world, group, 1);
     }
@@ -128,8 +128,9 @@ fn members_that_block_a_standby_are_removed_unless_they_return_or_another_chain_
         world.client.commit(group, ORDERS, offset);
         member
     };
-    let on_shared = world.direct[TERTIARY].join(GROUP);
+    let on_shared = [GROUP, "routed"].map(|group| world.direct[TERTIARY].join(group));
 
+    world.direct[PRIMARY].commit("routed", ORDERS, 2);
     block(GROUP, 2);
 
     until_copied(&world, GROUP, 2);
@@ -137,10 +138,8 @@ fn members_that_block_a_standby_are_removed_unless_they_return_or_another_chain_
     let returned = block(GROUP, 3);
     block("witness", 2);
     until_copied(&world, "witness", 2);
-    assert_eq!(
-        [world.direct[SECONDARY].heartbeat(&returned), world.direct[TERTIARY].heartbeat(&on_shared)],
-        [0, 0]
-    );
+    assert_eq!(world.direct[SECONDARY].heartbeat(&returned), 0);
+    assert_eq!(on_shared.map(|member| world.direct[TERTIARY].heartbeat(&member) == 0), [false, true]);
 }
 
 #[test]

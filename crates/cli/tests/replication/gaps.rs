@@ -32,6 +32,8 @@ fn an_empty_partition_keeps_its_start_and_a_marker_leads_to_its_end() {
     world.client.create(TABLE.0, 1, COMPACTED);
     world.until_ready(SECONDARY);
     until_eq(|| world.has(SECONDARY, TABLE), &true);
+    world.stall(SECONDARY, TABLE);
+    world.client.write(TABLE, "lost=1");
 
     world.fail_over();
 
@@ -54,6 +56,9 @@ fn every_library_passes_the_marker_and_gets_the_next_record() {
         let driver =
             Driver::start(&program, &DriverSpec { partitions: 1, ..spec.clone() }).expect("a driver");
         until_eq(|| world.direct[SECONDARY].committed(&spec.group, ORDERS), &1);
+        world.stall(SECONDARY, ORDERS);
+        world.client.write(ORDERS, "lost");
+        driver.wait(LIMIT, |events| values(events).len() > 1).expect(name);
         world.fail_over();
         let fetches = Arc::new(AtomicUsize::new(0));
         let counter = fetches.clone();
@@ -68,9 +73,9 @@ fn every_library_passes_the_marker_and_gets_the_next_record() {
 
         world.client.write(ORDERS, "b");
 
-        driver.wait(LIMIT, |events| values(events).len() > 1).expect(name);
+        driver.wait(LIMIT, |events| values(events).len() > 2).expect(name);
         let events = driver.finish(LIMIT);
-        assert_eq!(values(&events), ["a", "b"], "{name}");
+        assert_eq!(values(&events), ["a", "lost", "b"], "{name}");
         assert!(
             !events.iter().any(|event| matches!(event, Event::Err { fatal: true, .. })),
             "{name}: {events:?}"

@@ -46,7 +46,7 @@ impl Intrusions {
                 match self.examine(&mut brokers, suspect).await {
                     Ok(found) => repairs.extend(found.map(|repair| (suspect.0.clone(), repair))),
                     Err(why) => {
-                        tracing::warn!(cluster, %topic, partition, "the switch goes on without reading the end of a copy: {why}")
+                        tracing::warn!(cluster, %topic, partition, "the switch goes on without reading the end of a copy: {why}");
                     }
                 }
             }

@@ -82,6 +82,8 @@ pub(crate) struct Producers {
     pub(crate) ids: ProducerIds,
 }
 
+type GroupTest = dyn Fn(&str) -> bool + Send + Sync;
+
 /// What the reconcile loop has decided.
 #[derive(Clone)]
 pub(crate) struct View {
@@ -123,7 +125,7 @@ pub(crate) struct View {
     pub(crate) exclusive: Vec<ClusterId>,
     pub(crate) sharers: Vec<super::Sharer>,
     /// Whether the members of a classic group join on this chain; `None`: it is the only one of its virtual cluster.
-    pub(crate) hosts: Option<Arc<dyn Fn(&str) -> bool + Send + Sync>>,
+    pub(crate) hosts: Option<Arc<GroupTest>>,
     /// The clusters on which groups of another chain may be running.
     pub(crate) serving: Vec<ClusterId>,
     /// What sessions see.

@@ -32,7 +32,7 @@ pub(crate) const CONSUMER_GROUP_HEARTBEAT: i16 = 68;
 const OFFSET_DELETE: i16 = 47;
 pub(crate) const NOT_COORDINATOR: i16 = 16;
 pub(crate) const UNKNOWN_MEMBER_ID: i16 = 25;
-const REBALANCE_IN_PROGRESS: i16 = 27;
+pub(crate) const REBALANCE_IN_PROGRESS: i16 = 27;
 const NON_EMPTY_GROUP: i16 = 68;
 const GROUP_ID_NOT_FOUND: i16 = 69;
 /// The first position on a siding.
@@ -248,11 +248,16 @@ impl World {
         let (heartbeat, committed) = (self.heartbeat(), self.commit(position));
         let is_lost = (heartbeat, committed) == (UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID);
         assert!(heartbeat == REBALANCE_IN_PROGRESS || is_lost, "heartbeat {heartbeat}, commit {committed}");
+        self.join_again();
+        committed
+    }
+
+    /// First with its id, which the cluster does not know.
+    pub(crate) fn join_again(&mut self) {
         let again = Struct::new().with("GroupId", "g").with("MemberId", &*self.member);
         let again = again.with("ProtocolType", "consumer");
         assert_eq!(self.ask(JOIN_GROUP, 5, &again).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
         self.join();
-        committed
     }
 
     pub(crate) fn heartbeat(&mut self) -> i16 {

@@ -2,7 +2,7 @@
 
 use crate::{
     bodies::{good, list_offsets},
-    group_offsets::{CONSUMER_GROUP_HEARTBEAT, SIDING, World},
+    group_offsets::{CONSUMER_GROUP_HEARTBEAT, REBALANCE_IN_PROGRESS, SIDING, World},
     one_log::{ONE, PRIMARY, SECONDARY, SPANS},
 };
 use pointsman_core::{
@@ -54,8 +54,11 @@ impl World {
 
     /// The member rejoins without a commit. Returns the position that it gets.
     fn rejoined(&mut self) -> i64 {
-        assert_ne!(self.heartbeat(), 0);
-        self.join();
+        match self.heartbeat() {
+            0 => panic!("the member is not asked to join"),
+            REBALANCE_IN_PROGRESS => self.join_again(),
+            _ => self.join(),
+        }
         self.position()
     }
 }

@@ -65,7 +65,7 @@ impl Chain {
                     virtual_cluster = self.id.name(),
                     "offsets jump by a million or more, because nobody knows which ones clients have seen: {why}; restart a job that limits \
                  its steps by offsets once without that limit"
-                )
+                );
             }
             _ => {}
         }

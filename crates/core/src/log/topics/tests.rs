@@ -137,7 +137,7 @@ fn what_a_later_release_has_added_is_written_back() {
     let later = concat!(
         r#"{"ids":{"32736":{":aborted":"x","#,
         r#"":begun":"{\"term\":4,\"from\":0,\"to\":1,\"tails\":{},\"transactions\":[],\"more\":1}"},"#,
-        r#""32738":{"t":"y"},"32764":{"":"3","!more":"z","!unprotected":""},"#,
+        r#""32739":{"t":"y"},"32764":{"":"3","!more":"z","!unprotected":""},"#,
         r#""32767":{"t":"{\"version\":2}"}},"restarted":{}}"#,
     );
 
@@ -150,12 +150,12 @@ fn what_a_later_release_has_added_is_written_back() {
 
 #[test]
 fn an_unknown_entry_ends_with_its_topic() {
-    let mut topics = read(r#"{"ids":{"32738":{"t":"1","u":"2","v":"3"}},"restarted":{}}"#);
+    let mut topics = read(r#"{"ids":{"32739":{"t":"1","u":"2","v":"3"}},"restarted":{}}"#);
 
     topics.retain(|topic| topic != "t");
     topics.restart(&"u".into(), PRIMARY, 5);
 
-    assert_eq!(text(&topics), r#"{"ids":{"32738":{"v":"3"}},"restarted":{"u":[0,5]}}"#);
+    assert_eq!(text(&topics), r#"{"ids":{"32739":{"v":"3"}},"restarted":{"u":[0,5]}}"#);
 }
 
 #[test]
@@ -165,6 +165,7 @@ fn damage_is_refused_with_the_name_of_its_entry() {
         ("32736", ":begun", "{", "replay"),
         ("32736", ":accepted", r#"{"term":3}"#, "replay"),
         ("32737", "t", "", "waiting topic"),
+        ("32738", "t", "1", "repeats of topic"),
         ("32752", "g", "[]", "corrections of group"),
         ("32753", "t", "9", "settled commits of topic"),
         ("32753", "t", "9,x", "settled commits of topic"),
