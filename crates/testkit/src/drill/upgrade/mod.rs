@@ -211,7 +211,11 @@ async fn play(setup: &Setup, [old, new]: [&Path; 2]) -> Result<(), String> {
     }
     for step in setup.steps {
         eprintln!("{}: {step:?}{}", setup.name, block_in_place(|| stage.leader(new)));
-        let (begun, [active, _]) = (trial.now(), block_in_place(|| stage.roles())?);
+        let [active, _] = block_in_place(|| stage.roles())?;
+        if setup.is_replicated() && *step == Lose(active) {
+            block_in_place(|| stage.await_commits())?;
+        }
+        let begun = trial.now();
         block_in_place(|| stage.take(*step, new))?;
         tokio::try_join!(moved.stop_groups(), staying.stop_groups())?;
         if let Some(payer) = &mut payer {
