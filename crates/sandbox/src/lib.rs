@@ -11,6 +11,7 @@ mod apis;
 pub mod client;
 mod cluster;
 mod configs;
+mod dialect;
 mod errors;
 mod fault;
 mod group;
@@ -26,6 +27,7 @@ mod transactions;
 mod world;
 
 pub use cluster::{BrokerState, Cluster, reserve};
+pub use dialect::Dialect;
 pub use fault::{Action, Injected};
 pub use spec::ClusterSpec;
 pub use tls::server_tls;

@@ -1,5 +1,6 @@
 //! What a cluster should be.
 
+use crate::Dialect;
 use std::time::Duration;
 
 /// Description of a cluster. Every broker is a controller too, and the controller quorum is all of them, so that losing a majority
@@ -44,6 +45,8 @@ pub struct ClusterSpec {
     pub validates_records: bool,
     /// False: the brokers offer only the APIs and versions of Kafka 2.7, none of which has topic ids (KIP-516).
     pub has_topic_ids: bool,
+    /// Whose brokers these imitate.
+    pub dialect: Dialect,
 }
 
 impl ClusterSpec {
@@ -71,6 +74,7 @@ impl ClusterSpec {
             strict_first_sequence: false,
             validates_records: false,
             has_topic_ids: true,
+            dialect: Dialect::Kafka,
         }
     }
 
