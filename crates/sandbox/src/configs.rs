@@ -1,7 +1,5 @@
 //! The settings of topics and brokers that the sandbox knows: their defaults, types, and what a value may be.
 
-use std::collections::BTreeMap;
-
 /// Where a value comes from, in Kafka's numbers.
 pub(crate) const DYNAMIC_TOPIC: i8 = 1;
 pub(crate) const DYNAMIC_BROKER: i8 = 2;
@@ -98,13 +96,6 @@ pub(crate) enum SettingError {
     Invalid { key: String, value: String },
 }
 
-/// Is there such a setting of topics, and may it be this?
-pub(crate) fn check_topic(key: &str, value: &str) -> Result<(), SettingError> {
-    let setting = TOPIC.iter().find(|(name, ..)| *name == key);
-    let (_, _, kind) = setting.ok_or_else(|| SettingError::Unknown(key.into()))?;
-    check(key, value, *kind)
-}
-
 /// Checks the key and value of a broker setting.
 pub(crate) fn check_broker(key: &str, value: &str) -> Result<(), SettingError> {
     match BROKER.iter().find(|(name, ..)| *name == key) {
@@ -113,7 +104,8 @@ pub(crate) fn check_broker(key: &str, value: &str) -> Result<(), SettingError> {
     }
 }
 
-fn check(key: &str, value: &str, kind: Kind) -> Result<(), SettingError> {
+/// Checks a value by its type, and by the bounds that Kafka has for this key.
+pub(crate) fn check(key: &str, value: &str, kind: Kind) -> Result<(), SettingError> {
     let right = match kind {
         Kind::Boolean => matches!(value, "true" | "false"),
         Kind::Int => value.parse::<i32>().is_ok(),
@@ -137,22 +129,13 @@ fn check(key: &str, value: &str, kind: Kind) -> Result<(), SettingError> {
     }
 }
 
-/// Every setting of a topic with its value and source.
-pub(crate) fn of_topic(
-    set: &BTreeMap<String, String>,
-) -> impl Iterator<Item = (&'static str, String, i8)> + '_ {
-    TOPIC.iter().map(|(name, default, _)| match set.get(*name) {
-        Some(value) => (*name, value.clone(), DYNAMIC_TOPIC),
-        None => (*name, (*default).to_owned(), DEFAULT),
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::Dialect;
 
     #[test]
     fn values_are_checked_by_name_and_type() {
+        let check_topic = |key, value| Dialect::Kafka.admin().admit(key, Some(value), None).map(drop);
         assert_eq!(check_topic("retention.ms", "1000"), Ok(()));
         assert_eq!(check_topic("retention.ms", "-1"), Ok(()));
         for (key, value) in [

@@ -79,6 +79,6 @@ impl ClusterSpec {
     }
 
     pub(crate) fn replication(&self) -> usize {
-        self.brokers.min(3)
+        self.dialect.default_replication(self.brokers)
     }
 }

@@ -18,10 +18,10 @@ type Api = (i16, i16);
 /// A topic and an index.
 pub(crate) type Partition<'a> = (&'a str, i32);
 
-pub(super) const PRODUCE: Api = (0, 8);
+pub(super) const PRODUCE: Api = (0, 7);
 const FIND_COORDINATOR: Api = (10, 2);
 const FETCH: Api = (1, 11);
-pub(super) const LIST_OFFSETS: Api = (2, 5);
+pub(super) const LIST_OFFSETS: Api = (2, 4);
 const METADATA: Api = (3, 12);
 const OFFSET_COMMIT: Api = (8, 6);
 const OFFSET_FETCH: Api = (9, 5);

@@ -1,6 +1,6 @@
 //! The apis of group coordinators, which `group` answers: who coordinates, what waits, and what must be in the log first.
 
-use super::{Answer, Call, Client};
+use super::{Answer, Call, Client, canary};
 use crate::{
     errors::{COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR},
     group::{
@@ -56,7 +56,10 @@ pub(super) async fn answer(
     });
     match reply {
         None => Answer::Close,
-        Some(Reply::Ready(body)) => Answer::Body(body),
+        Some(Reply::Ready(mut body)) => {
+            canary::add(&call, &mut body);
+            Answer::Body(body)
+        }
         Some(Reply::Later(ticket)) => {
             let waiting = Waiting { shared: Arc::clone(call.shared), ticket };
             let ready = |world: &mut World| world.groups.ready(ticket);

@@ -3,6 +3,7 @@
 
 use super::{Answer, Call, array, current_leader, node_endpoints, topic_name};
 use crate::{
+    dialect::check_schema_ids,
     errors::{
         INVALID_RECORD, INVALID_REQUIRED_ACKS, INVALID_TIMESTAMP, NONE, NOT_ENOUGH_REPLICAS,
         NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -104,6 +105,7 @@ fn append(
         _ => TimestampType::Create,
     };
     let batch = Batch::produced(records, max, timestamps)?;
+    check_schema_ids(&settings.configs, records)?;
     if world.spec.validates_records {
         let ahead = setting("message.timestamp.after.max.ms").and_then(|ms| ms.parse().ok());
         let age = setting("message.timestamp.before.max.ms").and_then(|ms| ms.parse().ok());

@@ -4,8 +4,8 @@
 use super::{Answer, Call, Client, array, current_leader, int_list, millis, node_endpoints};
 use crate::{
     errors::{
-        FENCED_LEADER_EPOCH, NONE, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID,
-        UNKNOWN_TOPIC_OR_PARTITION,
+        FENCED_LEADER_EPOCH, NONE, NOT_LEADER_OR_FOLLOWER, OFFSET_OUT_OF_RANGE, TOPIC_AUTHORIZATION_FAILED,
+        UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION,
     },
     log::{Aborted, ReplicaLog},
     sessions::{Named, Opened, Wanted},
@@ -122,6 +122,9 @@ fn locate(call: &Call<'_>, world: &World, wanted: &Wanted) -> Result<(Arc<str>, 
         }
         Named::Id(id) => view.name_of(*id).ok_or(UNKNOWN_TOPIC_ID)?,
     };
+    if world.spec.dialect.admin().unreadable.contains(&&**name) {
+        return Err(TOPIC_AUTHORIZATION_FAILED);
+    }
     let from = if call.version >= FOLLOWERS_SERVE { World::replica } else { World::led };
     let led = from(world, call.broker, name, wanted.index, wanted.leader_epoch)?;
     Ok((Arc::clone(name), led.key))

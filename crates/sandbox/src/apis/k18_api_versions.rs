@@ -1,7 +1,10 @@
 //! ApiVersions: what this broker can do, and how far it has read the metadata.
 
-use super::{Answer, Call, SERVED, array, versions};
-use crate::errors::{INVALID_REQUEST, UNSUPPORTED_VERSION};
+use super::{Answer, Call, SERVED, acls, array, versions};
+use crate::{
+    errors::{INVALID_REQUEST, UNSUPPORTED_VERSION},
+    spec::ClusterSpec,
+};
 use bytes::BufMut;
 use pointsman_wire::{EncodeError, Struct, encode_response, frame::SIZE_LEN};
 use std::sync::OnceLock;
@@ -21,7 +24,7 @@ const KEYS_AT: usize = 10;
 /// The encoded `ApiKeys` of the flexible versions. Every probe and every connection asks for them.
 static ENCODED_KEYS: OnceLock<Vec<u8>> = OnceLock::new();
 
-/// A successful answer lacks `ApiKeys`: [`complete`] or [`encode`] adds them.
+/// A successful answer with Kafka's own APIs lacks `ApiKeys`: [`complete`] or [`encode`] adds them.
 pub(super) fn handle(call: &Call<'_>) -> Answer {
     let supported = FEATURES.map(|(name, min, max)| {
         Struct::new().with("Name", name).with("MinVersion", min).with("MaxVersion", max)
@@ -33,21 +36,22 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     if call.version >= NAMED && !(named("ClientSoftwareName") && named("ClientSoftwareVersion")) {
         return Answer::Body(Struct::new().with("ErrorCode", INVALID_REQUEST));
     }
-    if !call.shared.lock().spec.has_topic_ids {
-        return Answer::Body(Struct::new().with("ApiKeys", keys(&SERVED, false)));
+    let (world, mut answer) = (call.shared.lock(), Struct::new());
+    let dialect = world.spec.dialect.admin();
+    if !world.spec.has_topic_ids || !dialect.versions.is_empty() || !dialect.missing.is_empty() {
+        answer.set("ApiKeys", all_keys(&world.spec));
     }
-    let offset = call.shared.lock().brokers[call.broker].view.offset;
-    Answer::Body(
-        Struct::new()
-            .with("SupportedFeatures", array(supported))
-            .with("FinalizedFeaturesEpoch", offset)
-            .with("FinalizedFeatures", array(finalized)),
-    )
+    if world.spec.has_topic_ids && dialect.has_features {
+        answer.set("SupportedFeatures", array(supported));
+        answer.set("FinalizedFeaturesEpoch", world.brokers[call.broker].view.offset);
+        answer.set("FinalizedFeatures", array(finalized));
+    }
+    Answer::Body(answer)
 }
 
 pub(crate) fn complete(answer: &mut Struct) {
     if lacks_keys(answer) {
-        answer.set("ApiKeys", keys(&SERVED, true));
+        answer.set("ApiKeys", all_keys(&ClusterSpec::new("", 1)));
     }
 }
 
@@ -87,17 +91,20 @@ fn software(name: &str) -> bool {
 }
 
 /// The answer to a version that is not known: in version 0, with the versions of ApiVersions alone (KIP-511).
-pub(super) fn unsupported(has_topic_ids: bool) -> Answer {
-    let body =
-        Struct::new().with("ErrorCode", UNSUPPORTED_VERSION).with("ApiKeys", keys(&[KEY], has_topic_ids));
+pub(super) fn unsupported(spec: &ClusterSpec) -> Answer {
+    let body = Struct::new().with("ErrorCode", UNSUPPORTED_VERSION).with("ApiKeys", keys(&[KEY], spec));
     Answer::OtherVersion(body, 0)
 }
 
-fn keys(served: &[i16], has_topic_ids: bool) -> pointsman_wire::Value {
+fn all_keys(spec: &ClusterSpec) -> pointsman_wire::Value {
+    keys(&[&SERVED[..], &acls::KEYS].concat(), spec)
+}
+
+fn keys(served: &[i16], spec: &ClusterSpec) -> pointsman_wire::Value {
     let mut served = served.to_vec();
     served.sort_unstable();
     let key = |key: i16| {
-        let (min, max) = versions(key, has_topic_ids)?;
+        let (min, max) = versions(key, spec)?;
         // Produce is listed from 0 on for the sake of old clients, though below 3 it is not served.
         let min = if key == PRODUCE { 0 } else { min };
         Some(Struct::new().with("ApiKey", key).with("MinVersion", min).with("MaxVersion", max))

@@ -2,10 +2,11 @@
 
 use super::{Answer, Call, array, check_policy, int_list, k03_metadata::valid_name};
 use crate::{
-    configs,
+    configs::{DEFAULT, DYNAMIC_TOPIC, Setting},
+    dialect::Admin,
     errors::{
-        INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR,
-        INVALID_TOPIC, NONE, REQUEST_TIMED_OUT, TOPIC_ALREADY_EXISTS,
+        INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT, INVALID_REPLICATION_FACTOR, INVALID_TOPIC, NONE,
+        REQUEST_TIMED_OUT, TOPIC_ALREADY_EXISTS,
     },
     world::{Partition, Topic, World},
 };
@@ -26,7 +27,7 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
             } else {
                 Err((REQUEST_TIMED_OUT, "no controller".into()))
             };
-            answer(asked, made)
+            answer(world.spec.dialect.admin(), asked, made)
         });
         let results: Vec<Struct> = results.collect();
         Answer::Body(Struct::new().with("Topics", array(results)))
@@ -41,12 +42,11 @@ fn create(call: &Call<'_>, world: &mut World, asked: &Struct) -> Result<Topic, (
     if world.image.topics.contains_key(name) {
         return Err((TOPIC_ALREADY_EXISTS, format!("Topic '{name}' already exists.")));
     }
-    let configs: BTreeMap<String, String> = asked
-        .structs("Configs")
-        .filter_map(|c| Some((c.str("Name").to_owned(), c.opt_str("Value")?.to_owned())))
-        .collect();
-    for (key, value) in &configs {
-        configs::check_topic(key, value).map_err(|error| (INVALID_CONFIG, error.to_string()))?;
+    let (dialect, mut configs) = (world.spec.dialect.admin(), BTreeMap::new());
+    for config in asked.structs("Configs").filter(|config| config.opt_str("Value").is_some()) {
+        let key = config.str("Name");
+        configs
+            .extend(dialect.admit(key, config.opt_str("Value"), None)?.map(|value| (key.to_owned(), value)));
     }
     check_policy(world, &BTreeMap::new(), &configs)?;
     let topic = Topic { id: Uuid::new_v4(), partitions: partitions(world, asked)?, configs };
@@ -74,6 +74,7 @@ fn partitions(world: &World, asked: &Struct) -> Result<Vec<Partition>, (i16, Str
         -1 => world.spec.replication(),
         factor => usize::try_from(factor).unwrap_or(0),
     };
+    world.spec.dialect.admin().check_factor(factor, world.spec.brokers)?;
     let first = world.image.topics.len();
     let placed = world.place(first, count, factor);
     placed.ok_or_else(|| {
@@ -109,7 +110,7 @@ pub(super) fn assigned<'a>(
     Ok(partitions)
 }
 
-fn answer(asked: &Struct, made: Result<Topic, (i16, String)>) -> Struct {
+fn answer(dialect: &Admin, asked: &Struct, made: Result<Topic, (i16, String)>) -> Struct {
     let results = Struct::new().with("Name", asked.str("Name"));
     match made {
         Err((code, message)) => results
@@ -118,7 +119,9 @@ fn answer(asked: &Struct, made: Result<Topic, (i16, String)>) -> Struct {
             .with("NumPartitions", -1)
             .with("ReplicationFactor", -1),
         Ok(topic) => {
-            let config = |(name, value, source): (&str, String, i8)| {
+            let config = |(name, default, _): Setting| {
+                let own = topic.configs.get(name);
+                let (value, source) = own.map_or((default, DEFAULT), |own| (own.as_str(), DYNAMIC_TOPIC));
                 Struct::new()
                     .with("Name", name)
                     .with("Value", value)
@@ -133,7 +136,7 @@ fn answer(asked: &Struct, made: Result<Topic, (i16, String)>) -> Struct {
                 .with("TopicId", Value::Uuid(topic.id.into_bytes()))
                 .with("NumPartitions", count(topic.partitions.len()))
                 .with("ReplicationFactor", count(topic.partitions.first().map_or(0, |p| p.replicas.len())))
-                .with("Configs", array(configs::of_topic(&topic.configs).map(config)))
+                .with("Configs", array(dialect.topic_settings().map(config)))
         }
     }
 }

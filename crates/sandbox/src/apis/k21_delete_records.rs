@@ -2,7 +2,7 @@
 
 use super::{Answer, Call, array};
 use crate::{
-    errors::{NONE, OFFSET_OUT_OF_RANGE},
+    errors::{INVALID_TOPIC, NONE, OFFSET_OUT_OF_RANGE, POLICY_VIOLATION},
     world::World,
 };
 use pointsman_wire::Struct;
@@ -26,6 +26,7 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 fn partition(call: &Call<'_>, world: &mut World, topic: &str, asked: &Struct) -> Struct {
     let index = asked.i32("PartitionIndex");
     let deleted = world.led(call.broker, topic, index, -1).and_then(|led| {
+        check_deletable(world, topic)?;
         let log = world.log(call.broker, led.key);
         let before = if asked.int("Offset") == ALL { log.high_watermark } else { asked.int("Offset") };
         if before < 0 || before > log.high_watermark {
@@ -41,4 +42,16 @@ fn partition(call: &Call<'_>, world: &mut World, topic: &str, asked: &Struct) ->
         Err(code) => (code, -1),
     };
     Struct::new().with("PartitionIndex", index).with("LowWatermark", low).with("ErrorCode", code)
+}
+
+fn check_deletable(world: &World, name: &str) -> Result<(), i16> {
+    let dialect = world.spec.dialect.admin();
+    let policy = world.image.topics.get(name).and_then(|topic| world.image.setting(topic, "cleanup.policy"));
+    if dialect.guards_tables && policy == Some("compact") {
+        Err(POLICY_VIOLATION)
+    } else if dialect.undeletable.contains(&name) {
+        Err(INVALID_TOPIC)
+    } else {
+        Ok(())
+    }
 }

@@ -40,7 +40,8 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 
 fn describe(call: &Call<'_>, world: &World, resource: &Struct) -> Result<Vec<Struct>, (i16, String)> {
     let name = resource.str("ResourceName");
-    let wanted = |setting: &&Setting| {
+    let dialect = world.spec.dialect.admin();
+    let wanted = |setting: &Setting| {
         let keys = resource.get("ConfigurationKeys");
         keys.is_null() || keys.as_array().iter().any(|k| k.as_str() == Some(setting.0))
     };
@@ -53,14 +54,14 @@ fn describe(call: &Call<'_>, world: &World, resource: &Struct) -> Result<Vec<Str
             let server =
                 BTreeMap::from([("min.insync.replicas".to_owned(), world.default_min_isr().to_string())]);
             let defaults = BTreeMap::from_iter(configs::SYNONYMS.iter().filter_map(|(key, _)| {
-                Some(((*key).to_owned(), world.brokers[call.broker].view.topic_default(key)?.clone()))
+                Some(((*key).to_owned(), world.brokers[call.broker].view.dynamic_default(key)?.clone()))
             }));
             let layers: Layers<'_> = vec![
                 (&topic.configs, DYNAMIC_TOPIC),
                 (&defaults, DYNAMIC_DEFAULT_BROKER),
                 (&server, STATIC_BROKER),
             ];
-            Ok(configs::TOPIC.iter().filter(wanted).map(|s| entry(call, *s, &layers)).collect())
+            Ok(dialect.topic_settings().filter(wanted).map(|s| entry(call, s, &layers)).collect())
         }
         BROKER => {
             let broker = broker_of(world, name)?;
@@ -81,10 +82,11 @@ fn describe(call: &Call<'_>, world: &World, resource: &Struct) -> Result<Vec<Str
                 }
                 None => vec![(all, DYNAMIC_DEFAULT_BROKER)],
             };
-            let listed = configs::BROKER.iter().filter(wanted);
+            let listed = configs::BROKER.into_iter().filter(wanted);
+            let listed = listed.filter(|s| dialect.broker_settings.is_none_or(|shown| shown.contains(&s.0)));
             // Of the cluster-wide defaults, which no broker has alone, only what was set is told.
             let listed = listed.filter(|s| broker.is_some() || all.contains_key(s.0));
-            Ok(listed.map(|s| entry(call, *s, &layers)).collect())
+            Ok(listed.map(|s| entry(call, s, &layers)).collect())
         }
         kind => Err((INVALID_REQUEST, format!("resource type {kind} has no configuration here"))),
     }

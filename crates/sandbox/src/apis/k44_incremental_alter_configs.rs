@@ -57,7 +57,10 @@ fn alter(call: &Call<'_>, world: &mut World, resource: &Struct) -> Result<(), (i
         TOPIC => {
             let topic = world.image.topics.get(name);
             let topic = topic.ok_or((UNKNOWN_TOPIC_OR_PARTITION, "The topic does not exist.".to_owned()))?;
-            let after = changed(call, resource, &topic.configs, configs::check_topic)?;
+            let admit = |key: &str, value: Option<&str>| {
+                world.spec.dialect.admin().admit(key, value, Some(&topic.configs))
+            };
+            let after = changed(call, resource, &topic.configs, admit)?;
             check_policy(world, &topic.configs, &after)?;
             if !only_check {
                 world.edit(|image| {
@@ -71,7 +74,7 @@ fn alter(call: &Call<'_>, world: &mut World, resource: &Struct) -> Result<(), (i
         BROKER => {
             let broker = broker_of(world, name)?;
             let before = world.image.broker_configs.get(&broker).cloned().unwrap_or_default();
-            let after = changed(call, resource, &before, configs::check_broker)?;
+            let after = changed(call, resource, &before, admit_for_broker)?;
             if !only_check {
                 world.edit(|image| image.broker_configs.insert(broker, after));
             }
@@ -85,7 +88,7 @@ fn changed(
     call: &Call<'_>,
     resource: &Struct,
     before: &Configs,
-    check: impl Fn(&str, &str) -> Result<(), configs::SettingError>,
+    admit: impl Fn(&str, Option<&str>) -> Result<Option<String>, (i16, String)>,
 ) -> Result<Configs, (i16, String)> {
     let incremental = call.key == INCREMENTAL;
     let mut after = if incremental { before.clone() } else { Configs::new() };
@@ -99,16 +102,23 @@ fn changed(
             (SET, None) if !incremental => None,
             _ => return Err((INVALID_CONFIG, format!("Null value not supported for : {key}"))),
         };
-        match check(key, value.as_deref().unwrap_or("1")) {
-            Err(configs::SettingError::Invalid { .. }) if value.is_none() => {}
-            checked => checked.map_err(|error| (INVALID_CONFIG, error.to_string()))?,
-        }
-        match value {
+        match admit(key, value.as_deref())? {
             Some(value) => after.insert(key.to_owned(), value),
             None => after.remove(key),
         };
     }
+    // What AlterConfigs leaves out is removed, and a dialect may refuse that.
+    for key in before.keys().filter(|key| !incremental && !after.contains_key(*key)) {
+        admit(key, None)?;
+    }
     Ok(after)
+}
+
+fn admit_for_broker(key: &str, value: Option<&str>) -> Result<Option<String>, (i16, String)> {
+    if let Some(value) = value {
+        configs::check_broker(key, value).map_err(|error| (INVALID_CONFIG, error.to_string()))?;
+    }
+    Ok(value.map(Into::into))
 }
 
 /// A list with elements added or taken away.

@@ -1,5 +1,7 @@
 //! What a broker answers: one file per api key.
 
+mod acls;
+mod canary;
 mod groups;
 mod k00_produce;
 mod k01_fetch;
@@ -34,6 +36,7 @@ mod transactions;
 
 use crate::{
     errors::POLICY_VIOLATION,
+    spec::ClusterSpec,
     world::{Shared, World},
 };
 use pointsman_wire::{Struct, Value, tables};
@@ -121,8 +124,19 @@ fn millis(value: i64) -> Duration {
 }
 
 /// The versions of an api that are offered.
-fn versions(key: i16, has_topic_ids: bool) -> Option<(i16, i16)> {
-    let api = tables::api(key).filter(|_| SERVED.contains(&key))?;
+fn versions(key: i16, spec: &ClusterSpec) -> Option<(i16, i16)> {
+    let dialect = spec.dialect.admin();
+    let is_served = SERVED.contains(&key) || (dialect.has_idle_acls && acls::KEYS.contains(&key));
+    if !is_served || dialect.missing.contains(&key) {
+        return None;
+    }
+    let (min, max) = versions_of_kafka(key, spec.has_topic_ids)?;
+    let own = dialect.versions.iter().find(|(of, _)| *of == key);
+    Some(own.map_or((min, max), |(_, own)| (min.max(*own.start()), max.min(*own.end()))))
+}
+
+fn versions_of_kafka(key: i16, has_topic_ids: bool) -> Option<(i16, i16)> {
+    let api = tables::api(key)?;
     let newest = api.requests.first()?.versions;
     let max = api.unstable_from.map_or(newest.max, |unstable| newest.max.min(unstable - 1));
     let oldest = OLDEST.iter().find(|(of, _)| *of == key).map_or(newest.min, |(_, oldest)| *oldest);
@@ -135,11 +149,11 @@ fn versions(key: i16, has_topic_ids: bool) -> Option<(i16, i16)> {
 
 /// Requests that are not decoded: unknown ones, and ApiVersions of a version that is not known.
 pub(crate) fn before_decoding(shared: &Shared, key: i16, version: i16) -> Option<Answer> {
-    let has_topic_ids = shared.lock().spec.has_topic_ids;
-    let known = versions(key, has_topic_ids).filter(|(min, max)| (*min..=*max).contains(&version));
+    let spec = &shared.lock().spec;
+    let known = versions(key, spec).filter(|(min, max)| (*min..=*max).contains(&version));
     match known {
         Some(_) if tables::request(key, version).is_some() => None,
-        _ if key == k18_api_versions::KEY => Some(k18_api_versions::unsupported(has_topic_ids)),
+        _ if key == k18_api_versions::KEY => Some(k18_api_versions::unsupported(spec)),
         _ => Some(Answer::Close),
     }
 }
@@ -169,6 +183,9 @@ pub(crate) async fn handle(call: Call<'_>, client: &mut Client) -> Answer {
         26 => Box::pin(k26_end_txn::handle(call)).await,
         27 => k27_write_txn_markers::handle(&call),
         28 => Box::pin(k28_txn_offset_commit::handle(call, client)).await,
+        29 => acls::describe(&call),
+        30 => acls::create(&call),
+        31 => acls::delete(&call),
         32 => k32_describe_configs::handle(&call),
         35 => k35_describe_log_dirs::handle(&call),
         36 => k36_sasl_authenticate::handle(&call, client),

@@ -3,6 +3,12 @@
 //! A dialect is a few tables of facts from a vendor's source and documentation. It shows what Pointsman does if those facts
 //! are true, and proves nothing about the real broker.
 
+mod admin;
+mod settings;
+
+pub(crate) use admin::{Admin, Canary};
+pub(crate) use settings::check_schema_ids;
+
 use std::{fmt, str::FromStr};
 
 /// Whose brokers a cluster imitates.
@@ -17,6 +23,8 @@ pub enum Dialect {
     ConfluentCloud,
     /// Amazon MSK with provisioned brokers.
     Msk,
+    /// Amazon MSK with Express brokers.
+    MskExpress,
     /// Amazon MSK Serverless.
     MskServerless,
     /// WarpStream.
@@ -25,8 +33,15 @@ pub enum Dialect {
 
 impl Dialect {
     /// Every dialect.
-    pub const ALL: [Self; 6] =
-        [Self::Kafka, Self::Redpanda, Self::ConfluentCloud, Self::Msk, Self::MskServerless, Self::WarpStream];
+    pub const ALL: [Self; 7] = [
+        Self::Kafka,
+        Self::Redpanda,
+        Self::ConfluentCloud,
+        Self::Msk,
+        Self::MskExpress,
+        Self::MskServerless,
+        Self::WarpStream,
+    ];
 
     /// Its name on a command line.
     #[must_use]
@@ -36,6 +51,7 @@ impl Dialect {
             Self::Redpanda => "redpanda",
             Self::ConfluentCloud => "confluent-cloud",
             Self::Msk => "msk",
+            Self::MskExpress => "msk-express",
             Self::MskServerless => "msk-serverless",
             Self::WarpStream => "warpstream",
         }

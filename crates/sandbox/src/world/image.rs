@@ -38,6 +38,8 @@ pub(crate) struct Image {
     pub(crate) topics: BTreeMap<Arc<str>, Topic>,
     /// Dynamic configuration of brokers; `None` is the cluster-wide default.
     pub(crate) broker_configs: BTreeMap<Option<usize>, BTreeMap<String, String>>,
+    /// The defaults of topics in which the dialect differs from Kafka.
+    pub(crate) defaults: BTreeMap<&'static str, String>,
 }
 
 #[derive(Debug, Clone)]
@@ -62,9 +64,14 @@ impl Image {
     }
 
     /// The cluster-wide default of a setting of topics, if one was set.
-    pub(crate) fn topic_default(&self, key: &str) -> Option<&String> {
+    pub(crate) fn dynamic_default(&self, key: &str) -> Option<&String> {
         let (_, synonym) = crate::configs::SYNONYMS.iter().find(|(name, _)| *name == key)?;
         self.broker_configs.get(&None)?.get(*synonym)
+    }
+
+    /// That default, or else the dialect's.
+    pub(crate) fn topic_default(&self, key: &str) -> Option<&String> {
+        self.dynamic_default(key).or(self.defaults.get(key))
     }
 
     /// The value that applies to a topic: its own, the cluster's, or Kafka's default.

@@ -18,6 +18,7 @@ use crate::{
     spec::ClusterSpec,
     transactions::Transactions,
 };
+use pointsman_wire::Struct;
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -69,6 +70,8 @@ pub(crate) struct World {
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions,
     pub(crate) next_producer_id: i64,
+    /// They have no effect.
+    pub(crate) acls: Vec<Struct>,
     /// SASL refuses everybody.
     pub(crate) refuse_credentials: bool,
     /// The topic that takes no records.
@@ -103,7 +106,12 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(spec: ClusterSpec, ports: &[u16], cluster_id: String) -> Self {
         let now = Instant::now();
-        let image = Arc::new(Image { fenced: vec![false; ports.len()], ..Image::default() });
+        let defaults = spec.dialect.admin().defaults.iter().map(|(name, value)| (*name, (*value).to_owned()));
+        let image = Arc::new(Image {
+            fenced: vec![false; ports.len()],
+            defaults: defaults.collect(),
+            ..Image::default()
+        });
         let broker = |port: &u16| Broker {
             port: *port,
             up: true,
@@ -129,6 +137,7 @@ impl Shared {
             groups,
             transactions: Transactions::default(),
             next_producer_id: 0,
+            acls: Vec::new(),
             refuse_credentials: false,
             refused_topic: None,
             refused_setting: None,

@@ -21,14 +21,14 @@ impl World {
         let image = Arc::clone(&self.image);
         for topic in with_policy(&image, "compact") {
             let [horizon, newest] = ["delete.retention.ms", "min.compaction.lag.ms"]
-                .map(|key| now_ms.saturating_sub(limit(&image, topic, key).unwrap_or(0)));
+                .map(|key| now_ms.saturating_sub(limit(&image, topic, key).unwrap_or(i64::MAX)));
             self.logs_of(topic).for_each(|log| log.compact((horizon, i64::MAX), newest, active));
         }
     }
 
-    /// A topic's `delete.retention.ms`.
+    /// A topic's `delete.retention.ms`; without a limit, the highest number.
     pub(crate) fn tombstones_ms(&self, topic: &str) -> Option<i64> {
-        limit(&self.image, self.image.topics.get(topic)?, "delete.retention.ms")
+        Some(limit(&self.image, self.image.topics.get(topic)?, "delete.retention.ms").unwrap_or(i64::MAX))
     }
 
     /// Every replica loses its batches from `end` on, and the partition gets a new leader epoch.
