@@ -148,6 +148,8 @@ async fn settings_are_refused_ignored_or_capped_by_dialect() {
         (ConfluentCloud, ("delete.retention.ms", "60566400001"), [40, 40], Some("86400000")),
         (ConfluentCloud, ("max.message.bytes", "9000000"), [40, 40], Some("2097164")),
         (ConfluentCloud, (POLICY, "compact,delete"), [0, 40], Some("delete")),
+        (ConfluentCloud, ("compression.type", "producer"), [0, 0], Some("producer")),
+        (ConfluentCloud, ("compression.type", "zstd"), [40, 40], Some("producer")),
         (ConfluentCloud, (POLICY, "compact"), [0, 0], Some("compact")),
         (Msk, ("unclean.leader.election.enable", "maybe"), [40, 40], Some("true")),
         (MskExpress, ("segment.bytes", "100000000"), [42, 42], Some("1073741824")),

@@ -68,6 +68,8 @@ pub(super) enum Rule {
     Capped(i64),
     /// It is described, and any override is refused.
     Fixed,
+    /// Only the default is accepted.
+    Default,
     /// A change after the topic's creation is refused.
     AtCreation,
     /// Of the cleanup policy: `delete` becomes `compact,delete` only by way of `compact`.
@@ -203,6 +205,7 @@ const CONFLUENT_CLOUD: Admin = Admin {
     factors: Factors::Three(POLICY_VIOLATION),
     rules: &[
         ("cleanup.policy", Rule::Stepwise),
+        ("compression.type", Rule::Default),
         ("delete.retention.ms", Rule::Within(0..=60_566_400_000)),
         ("max.compaction.lag.ms", Rule::Within(604_800_000..=i64::MAX)),
         ("max.message.bytes", Rule::Within(0..=8 * MIB)),

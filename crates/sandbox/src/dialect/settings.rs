@@ -50,6 +50,7 @@ impl Admin {
             Rule::Capped(most) if number > Some(*most) => return Ok(Some(most.to_string())),
             Rule::Within(range) => number.is_some_and(|number| !range.contains(&number)),
             Rule::Fixed => value.is_some(),
+            Rule::Default => after != default,
             Rule::AtCreation => present.is_some_and(|present| present != after),
             Rule::Stepwise => present == Some("delete") && after.contains(','),
             Rule::KeepsCompaction => present.is_some_and(|present| compacts(present) != compacts(after)),
