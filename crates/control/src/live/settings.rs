@@ -1,6 +1,7 @@
 //! Topic settings whose differences clients notice after a switch.
 
 use crate::kafka::{Admin, CallError, admin::topics::Setting};
+use pointsman_core::log::settings::is_same;
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// Settings by topic and name.
@@ -15,6 +16,8 @@ pub struct Difference<'a> {
     pub key: &'static str,
     pub(crate) expected: &'a str,
     pub(crate) found: &'a str,
+    /// Otherwise the standby does not describe it, and behaves as with `found`.
+    is_described: bool,
 }
 
 /// Topics in one request, so that the response stays far below the limit of a connection.
@@ -32,6 +35,9 @@ const NOTICED: [&str; 10] = [
     "retention.bytes",
     "retention.ms",
 ];
+/// The settings that some brokers accept and ignore, each with the value that has no effect.
+const IGNORABLE: [(&str, &str); 2] =
+    [("max.compaction.lag.ms", "9223372036854775807"), ("min.compaction.lag.ms", "0")];
 
 /// Asks for the settings of at most [`AT_ONCE`] topics.
 pub(super) async fn ask(mut admin: Admin<'_>, topics: &[Arc<str>]) -> Result<Settings, CallError> {
@@ -58,19 +64,22 @@ pub(crate) async fn describe(
         .collect())
 }
 
-/// The settings that both clusters report, with different values.
+/// The settings that have another effect on the standby.
 pub fn differences<'a>(
     expected: &'a TopicSettings,
     found: &'a TopicSettings,
 ) -> impl Iterator<Item = Difference<'a>> {
-    let both = expected
-        .iter()
-        .filter_map(|(key, expected)| Some(Difference { key, expected, found: found.get(key)? }));
-    both.filter(|of| of.expected != of.found)
+    let both = expected.iter().filter_map(|(key, expected)| {
+        let described = found.get(key).map(String::as_str);
+        let idle = IGNORABLE.iter().find(|(name, _)| name == key).map(|(_, value)| *value);
+        Some(Difference { key, expected, found: described.or(idle)?, is_described: described.is_some() })
+    });
+    both.filter(|of| !is_same(of.key, of.expected, of.found))
 }
 
 impl fmt::Display for Difference<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}, expected {}", self.key, self.found, self.expected)
+        let found = if self.is_described { self.found } else { "is not supported" };
+        write!(f, "{} {found}, expected {}", self.key, self.expected)
     }
 }

@@ -312,10 +312,7 @@ fn is_harmful(difference: &settings::Difference<'_>, has_copy: bool, is_compacte
         }
         "max.message.bytes" => found < expected,
         "retention.ms" | "retention.bytes" => has_copy && found < expected,
-        // Kafka has no unlimited value for these, so no standby could match one.
-        "min.compaction.lag.ms" | "delete.retention.ms" => {
-            is_compacted_copy && found < expected && expected != u64::MAX
-        }
+        "min.compaction.lag.ms" | "delete.retention.ms" => is_compacted_copy && found < expected,
         _ => false,
     }
 }

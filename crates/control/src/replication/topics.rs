@@ -163,6 +163,9 @@ impl Topics {
                 note_late(&self.link, topic, &mut active);
                 let mut standby = (*reach == Reach::Both).then(|| targets.take(topic)).transpose()?;
                 standby.iter_mut().for_each(|standby| standby.takes_copies = true);
+                if let Some(ledger) = &before {
+                    standby.iter_mut().chain([&mut active]).for_each(|topic| ledger.uncap(topic));
+                }
                 let decision = self.decide(topic, before.as_ref(), &active, standby.clone()).await?;
                 let is_due = self.prepare(topic, before, &decision, pass).await?;
                 let Some(standby) = standby else { return Ok(Settings::new(&active, &decision, None)) };

@@ -6,7 +6,11 @@ use pointsman_core::{
     TopicPartition,
     cluster::topology::{Observation, Partition, Topic},
     config::Address,
-    support::error::{INVALID_PARTITIONS, INVALID_TOPIC_EXCEPTION, UNKNOWN_TOPIC_OR_PARTITION},
+    log::settings::{CLEANUP_POLICY, POLICY_STEP, is_reached_by_step},
+    support::error::{
+        INVALID_CONFIG, INVALID_PARTITIONS, INVALID_REQUEST, INVALID_TOPIC_EXCEPTION, POLICY_VIOLATION,
+        UNKNOWN_TOPIC_OR_PARTITION,
+    },
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
@@ -17,6 +21,8 @@ const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i64 = 1;
 /// The resource type of brokers.
 const BROKER: i8 = 4;
+const ALTER_CONFIGS: ApiKey = ApiKey(33);
+const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
 
 /// The answer to a Metadata request.
 pub(crate) struct Metadata(pub(crate) Struct);
@@ -129,12 +135,12 @@ impl Admin<'_> {
         Ok(answer.structs("Results").map(|topic| (topic.str("ResourceName").into(), read(topic))).collect())
     }
 
-    /// A setting of the broker that is asked, whose id is `node`; `None`: it does not show it.
+    /// A setting of the broker that is asked, whose id is `node`; `None`: it has none of this name.
     pub(crate) async fn broker_setting(&mut self, node: i32, key: &str) -> Result<Option<String>, CallError> {
         let resource = Struct::new().with("ResourceType", BROKER).with("ResourceName", node.to_string());
         let request =
             Struct::new().with("Resources", vec![resource.with("ConfigurationKeys", strings(&[key]))]);
-        let answer = self.send(ApiKey::DESCRIBE_CONFIGS, ANY, request).await?;
+        let answer = self.call(ApiKey::DESCRIBE_CONFIGS, ANY, request).await?;
         let mut all = answer.structs("Results").flat_map(|of| of.structs("Configs"));
         Ok(all.find(|of| of.str("Name") == key).and_then(|of| of.opt_str("Value")).map(Into::into))
     }
@@ -162,13 +168,25 @@ impl Admin<'_> {
         }
     }
 
-    /// Sets some settings of a topic or with `None` removes them, and keeps the others.
+    /// Sets some settings of a topic or with `None` removes them, and keeps the others. A refused cleanup policy is tried again by way of
+    /// [`POLICY_STEP`], which the topic may have after an error.
     pub(crate) async fn alter(
         &mut self,
         topic: &str,
         settings: &[(&str, Option<&str>)],
     ) -> Result<(), CallError> {
-        self.alter_all(&[topic], settings).await
+        let refusal = match self.alter_all(&[topic], settings).await {
+            Err(error) if is_refusal(&error) => error,
+            outcome => return outcome,
+        };
+        let policy = settings
+            .iter()
+            .position(|(name, value)| *name == CLEANUP_POLICY && value.is_some_and(is_reached_by_step));
+        let Some(at) = policy else { return Err(refusal) };
+        let mut step = settings.to_vec();
+        step[at].1 = Some(POLICY_STEP);
+        self.alter_all(&[topic], &step).await?;
+        self.alter_all(&[topic], &settings[at..=at]).await
     }
 
     /// The same for several topics. After an error some of them may have changed.
@@ -177,9 +195,11 @@ impl Admin<'_> {
         topics: &[&str],
         settings: &[(&str, Option<&str>)],
     ) -> Result<(), CallError> {
-        const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
         const SET: i8 = 0;
         const DELETE: i8 = 1;
+        if !self.offers(INCREMENTAL_ALTER_CONFIGS, ANY) {
+            return self.replace_all(topics, settings).await;
+        }
         let set = |&(name, value): &(&str, Option<&str>)| {
             let operation = if value.is_some() { SET } else { DELETE };
             Struct::new().with("Name", name).with("ConfigOperation", operation).with("Value", value)
@@ -197,6 +217,37 @@ impl Admin<'_> {
         )
         .await
         .map(drop)
+    }
+
+    /// AlterConfigs replaces all overrides, so the others are read first. It undoes a change that comes between the two requests.
+    async fn replace_all(
+        &mut self,
+        topics: &[&str],
+        changes: &[(&str, Option<&str>)],
+    ) -> Result<(), CallError> {
+        // Version 0 does not say which values are overrides.
+        if !self.offers(ApiKey::DESCRIBE_CONFIGS, 1..=i16::MAX) {
+            return Err(CallError::Unanswered("the cluster does not show the overrides of a topic".into()));
+        }
+        let (names, mut resources) = (Vec::from_iter(topics.iter().copied().map(Arc::from)), Vec::new());
+        for (topic, present) in self.settings(&names, None).await? {
+            let (present, mut all) = (present?, Vec::new());
+            let is_kept = |of: &&Setting| of.is_own && changes.iter().all(|(name, _)| *name != of.name);
+            for Setting { name, value, .. } in present.iter().filter(is_kept) {
+                let hidden =
+                    || CallError::Unanswered(format!("a change would remove the hidden {name} of {topic}"));
+                all.push((name.as_str(), value.as_deref().ok_or_else(hidden)?));
+            }
+            all.extend(changes.iter().filter_map(|(name, value)| Some((*name, (*value)?))));
+            let configs =
+                all.into_iter().map(|(name, value)| Struct::new().with("Name", name).with("Value", value));
+            let resource = Struct::new().with("ResourceType", TOPIC).with("ResourceName", &*topic);
+            resources.push(resource.with("Configs", Vec::from_iter(configs)));
+        }
+        if resources.len() < topics.len() {
+            return Err(CallError::Unanswered("the response to DescribeConfigs lacks a topic".into()));
+        }
+        self.call(ALTER_CONFIGS, ANY, Struct::new().with("Resources", resources)).await.map(drop)
     }
 
     /// Raises the number of partitions of a topic.
@@ -305,6 +356,11 @@ impl Metadata {
     fn sound_topics(&self) -> impl Iterator<Item = &Struct> {
         self.0.structs("Topics").filter(|t| t.i16("ErrorCode") == 0 && t.opt_str("Name").is_some())
     }
+}
+
+/// Whether a cluster does not accept a topic or a setting. Vendors differ in the code.
+pub(super) fn is_refusal(error: &CallError) -> bool {
+    matches!(error, CallError::Code { code: INVALID_CONFIG | INVALID_REQUEST | POLICY_VIOLATION, .. })
 }
 
 /// The first synonym behind the topic's own value, unless it has another unit.

@@ -117,7 +117,7 @@ impl Fault {
 impl From<Cause> for Fault {
     fn from(cause: Cause) -> Self {
         let is_lasting = match &cause {
-            Cause::Code { code, .. } => remedy(*code).is_some(),
+            Cause::Code { api, code, .. } => remedy(api, *code).is_some(),
             Cause::BadBatch(_) | Cause::Unfit(_) => true,
             Cause::NoAnswer | Cause::NoLeader | Cause::Throttled | Cause::Call(_) | Cause::Own(_) => false,
         };
@@ -163,7 +163,7 @@ impl fmt::Display for Cause {
                 if let Some(text) = text {
                     write!(f, " ({text})")?;
                 }
-                remedy(*code).map_or(Ok(()), |remedy| write!(f, ": {remedy}"))
+                remedy(api, *code).map_or(Ok(()), |remedy| write!(f, ": {remedy}"))
             }
             Self::BadBatch(error) => write!(f, "{error}"),
             Self::Call(words) | Self::Unfit(words) | Self::Own(words) => f.write_str(words),
@@ -172,7 +172,8 @@ impl fmt::Display for Cause {
 }
 
 /// What an operator has to do about an error code; `None`: a retry can help.
-fn remedy(code: i16) -> Option<&'static str> {
+fn remedy(api: &str, code: i16) -> Option<&'static str> {
+    const ACCEPT: &str = "make that cluster accept the topic and its settings";
     Some(match code {
         error::MESSAGE_TOO_LARGE | error::RECORD_LIST_TOO_LARGE => {
             "raise the topic's max.message.bytes and segment.bytes"
@@ -183,8 +184,12 @@ fn remedy(code: i16) -> Option<&'static str> {
         | error::GROUP_AUTHORIZATION_FAILED
         | error::CLUSTER_AUTHORIZATION_FAILED => "give Pointsman's user that right there",
         error::INVALID_TIMESTAMP => "let the topic accept the records' timestamps",
-        error::INVALID_TOPIC_EXCEPTION | error::INVALID_CONFIG | error::POLICY_VIOLATION => {
-            "make that cluster accept the topic and its settings"
+        error::INVALID_TOPIC_EXCEPTION | error::INVALID_CONFIG | error::POLICY_VIOLATION => ACCEPT,
+        // Some vendors refuse a setting with it.
+        error::INVALID_REQUEST
+            if matches!(api, "CreateTopics" | "AlterConfigs" | "IncrementalAlterConfigs") =>
+        {
+            ACCEPT
         }
         error::INVALID_TRANSACTION_TIMEOUT => "raise transaction.max.timeout.ms there",
         error::TRANSACTIONAL_ID_AUTHORIZATION_FAILED => {

@@ -4,7 +4,7 @@
 
 use super::{
     catalog::{
-        self, AGE_LIMITS, ANY_TIME, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC, OUTAGE_TOMBSTONES, TOMBSTONES_MS,
+        self, ANY_TIME, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC, OUTAGE_TOMBSTONES, POLICY_STEP, TOMBSTONES_MS,
     },
     observed::{Observed, Value},
 };
@@ -95,7 +95,7 @@ impl Ledger {
     pub fn for_new_copy(&self, replicas: usize) -> Vec<(String, String)> {
         let intents = self.settings.iter().filter_map(|(name, entry)| Some((name, entry.wanted.intent()?)));
         intents
-            .filter(|(name, _)| !AGE_LIMITS.contains(&name.as_str()))
+            .filter(|(name, _)| !catalog::is_for_clients(name) && !catalog::is_local(name))
             .filter(|(name, value)| {
                 *name != MIN_IN_SYNC || catalog::is_at_least(&replicas.to_string(), value)
             })
@@ -111,6 +111,22 @@ impl Ledger {
     /// The wanted value, if a cluster has this one only while it waits for late records.
     pub fn without_outage(&self, name: &str, value: &str) -> Option<&str> {
         self.wanted(name).filter(|_| (name, value) == (TOMBSTONES_MS, OUTAGE_TOMBSTONES))
+    }
+
+    /// Gives the overrides that a cluster has capped their known values back. Otherwise a cap would pass for a user's change, and for too
+    /// short a value.
+    pub fn uncap(&self, topic: &mut Observed) {
+        for (name, value) in &mut topic.values {
+            let (Value::Override { value, .. }, Some(entry)) = (value, self.settings.get(name)) else {
+                continue;
+            };
+            let seen = entry.on.get(&topic.cluster).into_iter().flat_map(Seen::overrides);
+            if let Some(given) =
+                seen.chain(entry.wanted.value()).find(|given| catalog::is_cap_of(name, value, given))
+            {
+                *value = given.into();
+            }
+        }
     }
 
     /// Whether a cluster has a value that Pointsman would never lower again.
@@ -146,6 +162,8 @@ impl Ledger {
             return false;
         };
         let seen = entry.on.get(&cluster).cloned().unwrap_or_default();
+        let own =
+            own.map(|own| seen.overrides().find(|given| catalog::is_cap_of(name, own, given)).unwrap_or(own));
         let is_known = seen.own.as_deref() == own || seen.writing == Writing::Override(own.map(Into::into));
         is_known && !withholds && !seen.is_found && own != entry.wanted.intent()
     }
@@ -357,10 +375,25 @@ impl Wanted {
 }
 
 impl Seen {
+    /// Those that the topic may have now, the newer first.
+    fn overrides(&self) -> impl Iterator<Item = &str> {
+        self.written().into_iter().chain(self.own.as_deref())
+    }
+
+    fn written(&self) -> Option<&str> {
+        match &self.writing {
+            Writing::Override(value) => value.as_deref(),
+            Writing::Nothing => None,
+        }
+    }
+
     /// Returns whether somebody else has changed the override. `is_known`: this topic of that cluster was seen before.
     fn update(&mut self, value: &Value, is_known: bool) -> bool {
         let own = value.own().map(str::to_owned);
-        let has_changed = is_known && own != self.own && self.writing != Writing::Override(own.clone());
+        let is_written = self.writing == Writing::Override(own.clone())
+            || (own.as_deref() == Some(POLICY_STEP)
+                && self.written().is_some_and(catalog::is_reached_by_step));
+        let has_changed = is_known && own != self.own && !is_written;
         self.is_found |= has_changed || !is_known;
         self.own = own;
         has_changed

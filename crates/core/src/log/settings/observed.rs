@@ -1,12 +1,9 @@
 //! The settings of a topic as one cluster reports them.
 
-use super::catalog::{self, OUTAGE_TOMBSTONES, TOMBSTONES_MS};
+use super::catalog::{self, ANY_TIME, ENDLESS_TOMBSTONES, OUTAGE_TOMBSTONES, TOMBSTONES_MS};
 use crate::log::ClusterId;
 use std::collections::BTreeMap;
 use uuid::Uuid;
-
-/// Stands for a negative `delete.retention.ms`, which Kafka refuses. Its cleaner adds the value to the time, so the largest number would overflow.
-const CENTURY_MS: &str = "3155760000000";
 
 /// A topic on one cluster.
 #[derive(Debug, Clone)]
@@ -40,23 +37,28 @@ pub enum Value {
 }
 
 impl Observed {
-    /// A topic that may have records. Settings that belong to one cluster are left out.
+    /// A topic that may have records. Settings that belong to one cluster are left out, and values without a limit get a form that
+    /// other clusters accept.
     pub fn new(
         (cluster, topic_id): (ClusterId, Uuid),
         replicas: usize,
         values: impl IntoIterator<Item = (String, Value)>,
     ) -> Self {
         let mut values = BTreeMap::from_iter(values.into_iter().filter(|(name, _)| !catalog::is_local(name)));
-        let tombstones = match values.get_mut(TOMBSTONES_MS) {
-            Some(Value::Default(value)) => [Some(value), None],
-            Some(Value::Override { value, default }) => [Some(value), default.as_mut()],
-            None => [None, None],
-        };
-        tombstones
-            .into_iter()
-            .flatten()
-            .filter(|ms| ms.starts_with('-'))
-            .for_each(|ms| *ms = CENTURY_MS.into());
+        for (name, value) in &mut values {
+            let (own, default) = match value {
+                Value::Default(default) => (None, Some(default)),
+                Value::Override { value, default } => (Some(value), default.as_mut()),
+            };
+            if name == TOMBSTONES_MS {
+                let endless = [own, default].into_iter().flatten().filter(|ms| ms.starts_with('-'));
+                endless.for_each(|ms| *ms = ENDLESS_TOMBSTONES.to_string());
+            } else if let Some(default) =
+                default.filter(|default| catalog::is_cap_of(name, default, ANY_TIME))
+            {
+                *default = ANY_TIME.into();
+            }
+        }
         Self {
             cluster,
             topic_id: topic_id.as_fields().0,

@@ -1,6 +1,6 @@
 //! Batches of a topic's history that its present settings refuse on a standby.
 
-use super::catalog::{AGE_LIMITS, AHEAD_MS, ANY_TIME, CLEANUP_POLICY, SIZE_LIMITS};
+use super::catalog::{AGE_LIMITS, AHEAD_MS, ANY_TIME, CLEANUP_POLICY, SIZE_LIMITS, is_validation};
 use crate::support::error::{INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE};
 
 /// What a standby has refused, and so has to accept until the copy has caught up.
@@ -11,7 +11,7 @@ pub struct Refused {
     timestamp: bool,
     /// The active cluster has refused the timestamp of a late record.
     pub(super) late: bool,
-    /// A compacted topic refuses records without a key.
+    /// A compacted topic refuses records without a key, and a validating one those without a schema id.
     record: bool,
 }
 
@@ -44,6 +44,7 @@ impl Refused {
     pub(super) fn needs(self, name: &str) -> Option<String> {
         match name {
             CLEANUP_POLICY if self.record => Some("delete".into()),
+            _ if self.record && is_validation(name) => Some("false".into()),
             AHEAD_MS if self.timestamp => Some(ANY_TIME.into()),
             _ if self.timestamp && AGE_LIMITS.contains(&name) => Some(ANY_TIME.into()),
             _ => self.bytes.filter(|_| SIZE_LIMITS.contains(&name)).map(|bytes| bytes.to_string()),

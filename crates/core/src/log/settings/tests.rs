@@ -325,7 +325,24 @@ fn unlimited_tombstones_become_a_number_and_settings_of_one_cluster_stay_there()
 
     chain.settle_on(0);
 
-    assert_eq!(chain.clusters[1].overrides, map(&[(TOMBSTONES_MS, "3155760000000")]));
+    assert_eq!(chain.clusters[1].overrides, map(&[(TOMBSTONES_MS, "60566400000")]));
+}
+
+#[test]
+fn the_step_to_both_policies_is_no_intent() {
+    for active in [0, 1] {
+        let mut chain = Chain::stock();
+        chain.settle_on(0);
+        chain.clusters[0].set(CLEANUP_POLICY, Some("compact,delete"));
+        chain.play(&Event::Compare(1, 0, [false; 2]));
+        chain.active = active;
+        chain.play(&Event::Compare(1, 0, [false; 2]));
+
+        chain.clusters[1].set(CLEANUP_POLICY, Some(POLICY_STEP));
+        chain.settle_on(active);
+
+        assert_eq!(chain.all(CLEANUP_POLICY), ["compact,delete"; 3]);
+    }
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use super::{
     catalog::{
-        self, AGE_LIMITS, ANY_TIME, CLEANUP_POLICY, COMPACTION_LAGS, MIN_IN_SYNC, OUTAGE_TOMBSTONES,
-        RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, TOMBSTONES_MS,
+        self, AGE_LIMITS, ANY_TIME, CLEANUP_POLICY, COMPACTION_LAG, COMPACTION_LAGS, MIN_IN_SYNC,
+        OUTAGE_TOMBSTONES, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, TOMBSTONES_MS,
     },
     ledger::{Entry, Ledger, Seen, Wanted, Writing},
     observed::{Observed, Value},
@@ -72,6 +72,11 @@ pub fn decide(
         _ => (refused.late && AGE_LIMITS.contains(&name)).then(|| ANY_TIME.into()),
     };
     let of_active = judge(&mut ledger, active, for_late_records);
+    // A cluster that does not describe the lag accepts it without an effect, which is as bad as a refusal.
+    let ignores_lag = standby.is_some_and(|standby| standby.effective(COMPACTION_LAG).is_none())
+        && of_active.outcome(active, COMPACTION_LAG).is_some_and(|lag| lag != "0")
+        && ledger.wanted(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"));
+    let refused = if ignores_lag { refused.uncompacted() } else { refused };
     // A copy holds all that clients can read, also where the active cluster keeps more than is wanted.
     let kept = |name: &str| {
         let is_kept = matches!(of_active.0.get(name), Some(Verdict::Tolerate | Verdict::Withhold));
@@ -139,7 +144,7 @@ impl Decision {
         written: &Verdicts,
     ) -> Option<&'static str> {
         let kept = |name: &str| self.lasting(active, name);
-        let copied = |name: &str| written.outcome(standby, name);
+        let copied = |name: &str| written.outcome(standby, name).or((name == COMPACTION_LAG).then_some("0"));
         let has = |policy: Option<&str>, part: &str| policy.is_some_and(|policy| policy.contains(part));
         let is_short = |name: &str, needed: Option<&str>| {
             copied(name).zip(needed).is_some_and(|(value, needed)| !catalog::is_at_least(value, needed))
@@ -208,7 +213,7 @@ impl Case<'_> {
         let usual = self.usual_override();
         let usual = usual.as_deref();
         seen.is_found &= !self.can_take_over(usual);
-        if AGE_LIMITS.contains(&self.name) && self.floor.is_none() && (seen.is_found || !self.is_active) {
+        if catalog::is_for_clients(self.name) && self.floor.is_none() && (seen.is_found || !self.is_active) {
             // A standby keeps what it has, unless that refuses a copy.
             return if seen.is_found { Verdict::Tolerate } else { Verdict::InStep };
         } else if seen.is_found {
