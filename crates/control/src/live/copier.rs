@@ -184,7 +184,8 @@ impl<'a> Member<'a> {
             settings: Vec::from_iter(first.setting(name, SIZE).map(|bytes| (SIZE.into(), bytes.into()))),
             wait_ms: 5_000,
         };
-        match self.controller().await?.create(topic, true).await {
+        let brokers = self.topology.brokers.len();
+        match self.controller().await?.create_as_accepted(topic, Vec::new(), brokers, true).await {
             Err(CallError::Code { code, .. }) => Ok(creation_fault(code)),
             other => other.map(|()| None),
         }

@@ -221,7 +221,7 @@ struct Writer {
 
 impl Writer {
     async fn run(mut self, mut states: watch::Receiver<Wanted>) {
-        let mut failures = 0_u32;
+        let (mut failures, mut is_checked) = (0_u32, false);
         loop {
             let Wanted { number, state, servers, after } = states.borrow_and_update().clone();
             if let Some(ticket) = after {
@@ -247,6 +247,9 @@ impl Writer {
                 }
                 Err(error) => tracing::debug!(cluster = &*self.cluster, "no copy of the state yet: {error}"),
             }
+            if self.partition.is_some() && !std::mem::replace(&mut is_checked, true) {
+                self.make_durable().await;
+            }
             let pause = match failures {
                 0 if self.report.borrow().fault.is_some() => CONTESTED,
                 0 => REFRESH,
@@ -257,6 +260,20 @@ impl Writer {
             if let Ok(Err(_)) = timeout(pause, states.changed()).await {
                 return;
             }
+        }
+    }
+
+    /// For a topic of an earlier release. It comes after the first copy and only once, because switches wait for copies.
+    async fn make_durable(&mut self) {
+        let Some(mut partition) = self.partition.take() else { return };
+        match partition.make_durable().await {
+            Ok(()) => self.partition = Some(partition),
+            Err(error) => tracing::warn!(
+                cluster = &*self.cluster,
+                topic = &*self.topic,
+                "the copy of the state may be lost with a broker, so check its min.insync.replicas and unclean.leader.election.enable: {}",
+                error.with_api()
+            ),
         }
     }
 

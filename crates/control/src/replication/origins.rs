@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    kafka::{ACKS_MS, Brokers, CallError, Fault, Side, admin::topics::NewTopic},
+    kafka::{ACKS_MS, Brokers, Fault, Side, admin::topics::NewTopic},
 };
 use bytes::Bytes;
 use pointsman_core::{
@@ -18,7 +18,6 @@ use pointsman_core::{
         copy::{Origin, Origins},
         synchronous::RecentBatches,
     },
-    support::error::TOPIC_ALREADY_EXISTS,
 };
 use pointsman_wire::record;
 use std::{
@@ -149,17 +148,8 @@ async fn create(link: &Link) -> Result<(), Fault> {
         let settings = settings.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
         NewTopic { name, partitions: brokers, replicas: brokers.min(3), settings, wait_ms: ACKS_MS }
     };
-    side.ask(async {
-        let mut created = admin.create(topic(&SETTINGS), false).await;
-        if matches!(created, Err(CallError::Code { .. })) {
-            created = admin.create(topic(&SETTINGS[..HOSTED_SETTINGS]), false).await;
-        }
-        match created {
-            Err(CallError::Code { code: TOPIC_ALREADY_EXISTS, .. }) => Ok(()),
-            other => other,
-        }
-    })
-    .await
+    let known = side.cluster.topology.load().brokers.len();
+    side.ask(admin.create_own(topic(&SETTINGS), topic(&SETTINGS[..HOSTED_SETTINGS]).settings, known)).await
 }
 
 /// Reads the newest origins of a term from the cluster that has just taken over. Resent batches wait meanwhile.

@@ -3,6 +3,7 @@
 //! Nothing here retries or has a deadline: callers take one from `client/`. Topics are named by name, never by id.
 
 pub(crate) mod access;
+pub(crate) mod creation;
 pub(crate) mod groups;
 mod membership;
 pub(crate) mod offsets;

@@ -3,7 +3,7 @@
 use crate::{
     clock::Clock,
     kafka::{
-        ACKS_MS, Admin, Brokers, CallError,
+        ACKS_MS, Admin, Brokers,
         admin::{
             offsets::{END, START},
             topics::NewTopic,
@@ -19,7 +19,6 @@ use pointsman_core::{
         copy::Fetched,
         journal::{Entry, Journal},
     },
-    support::error::TOPIC_ALREADY_EXISTS,
 };
 use pointsman_wire::record;
 use std::{ops::Range, slice::from_ref, sync::Arc, time::Duration};
@@ -62,7 +61,9 @@ impl Partition {
     pub(super) async fn prepare(&mut self) -> Result<(), Fault> {
         self.create().await?;
         let offset = self.append_entry(&Entry::Notes(Vec::new())).await?;
-        self.read(offset, Duration::ZERO).await.map(drop)
+        self.read(offset, Duration::ZERO).await?;
+        self.make_durable().await;
+        Ok(())
     }
 
     async fn append_entry(&mut self, entry: &Entry) -> Result<i64, Fault> {
@@ -75,18 +76,20 @@ impl Partition {
         }
         let (side, mut admin) = self.brokers.controller().await?;
         let (name, replicas) = (&self.log.0, side.nodes().len().min(3));
-        side.ask(async {
-            let mut created = admin.create(creation(name, replicas, true), false).await;
-            if matches!(created, Err(CallError::Code { .. })) {
-                created = admin.create(creation(name, replicas, false), false).await;
-            }
-            if matches!(created, Err(CallError::Code { code: TOPIC_ALREADY_EXISTS, .. })) {
-                Ok(())
-            } else {
-                created
-            }
-        })
-        .await
+        let brokers = side.cluster.topology.load().brokers.len();
+        let essential = creation(name, replicas, false).settings;
+        side.ask(admin.create_own(creation(name, replicas, true), essential, brokers)).await
+    }
+
+    /// A journal that is less durable is better than none.
+    async fn make_durable(&mut self) {
+        let Ok((side, mut admin)) = self.brokers.controller().await else { return };
+        if let Err(why) = side.ask(admin.make_durable(&self.log.0)).await {
+            tracing::warn!(
+                topic = &*self.log.0,
+                "the journal may lose entries with a broker, so check its min.insync.replicas and unclean.leader.election.enable: {why}"
+            );
+        }
     }
 
     /// Whether the standby says that it lacks the topic.

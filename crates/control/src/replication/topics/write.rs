@@ -6,10 +6,7 @@ use crate::{
 };
 use pointsman_core::log::settings::{Ledger, Verdicts, is_vital};
 
-/// Hosted clusters accept no other replication factor.
-const USUAL_REPLICAS: usize = 3;
-
-/// If the cluster refuses the topic, it is tried with only its vital settings, and then with the usual number of replicas.
+/// If the cluster refuses the topic, it is tried with only its vital settings, and then with another number of replicas.
 pub(super) async fn create(
     brokers: &mut Brokers,
     name: &str,
@@ -19,25 +16,13 @@ pub(super) async fn create(
     let (side, mut admin) = brokers.controller().await?;
     // Brokers that are down count, or the topic would have too few replicas for good.
     let most = side.cluster.topology.load().brokers.len();
-    let mut attempts = Vec::from([(replicas, true), (replicas, false), (USUAL_REPLICAS, false)].map(
-        |(replicas, has_all)| {
-            let mut settings = ledger.for_new_copy(replicas.min(most));
-            settings.retain(|(name, _)| has_all || is_vital(name));
-            (replicas.min(most), settings)
-        },
-    ));
-    attempts.dedup();
-    let mut outcome = Ok(());
-    for (replicas, settings) in attempts {
-        outcome = side
-            .ask(admin.create(NewTopic { name, partitions, replicas, settings, wait_ms: ACKS_MS }, false))
-            .await;
-        if !outcome.as_ref().is_err_and(Fault::is_lasting) {
-            break;
-        }
-    }
-    outcome
-        .inspect(|()| tracing::info!(cluster = &*side.cluster.name, "topic {name} was created for its copy"))
+    let replicas = replicas.min(most);
+    let settings = ledger.for_new_copy(replicas);
+    let vital = Vec::from_iter(settings.iter().filter(|(name, _)| is_vital(name)).cloned());
+    let topic = NewTopic { name, partitions, replicas, settings, wait_ms: ACKS_MS };
+    side.ask(admin.create_as_accepted(topic, vec![vital], most, false)).await?;
+    tracing::info!(cluster = &*side.cluster.name, "topic {name} was created for its copy");
+    Ok(())
 }
 
 /// Writes the settings that are not [vital](is_vital), one by one. Returns those that the cluster refuses.

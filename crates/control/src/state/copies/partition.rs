@@ -57,13 +57,7 @@ impl Partition {
         }
         let cluster = known.observation(false);
         let mut controller = node(dialer, &known, cluster.controller).await?;
-        let brokers = cluster.brokers.len();
-        let mut created = create_topic(&mut controller, creation(topic, brokers, true)).await;
-        if matches!(created, Err(CallError::NotCreated(..))) {
-            // Hosted clusters such as MSK Serverless refuse `segment.bytes`. Without it old copies only stay longer.
-            created = create_topic(&mut controller, creation(topic, brokers, false)).await;
-        }
-        created?;
+        create_topic(&mut controller, topic, cluster.brokers.len(), servers.len()).await?;
         let partition = Self::lead(dialer, &metadata(&mut broker, topic).await?, topic).await?;
         partition.ok_or_else(CallError::no_leader)
     }
@@ -78,6 +72,11 @@ impl Partition {
     /// Makes a cluster that has never had a group create `__consumer_offsets`. That takes seconds, which groups would wait at the first switch.
     pub(crate) async fn prepare_groups(&mut self) -> Result<(), CallError> {
         in_time(Admin::Broker(&mut self.leader).prepare_groups(&self.log.0)).await
+    }
+
+    /// See [`Admin::make_durable`].
+    pub(crate) async fn make_durable(&mut self) -> Result<(), CallError> {
+        in_time(Box::pin(Admin::Broker(&mut self.leader).make_durable(&self.log.0))).await
     }
 
     /// Fails unless the cluster has a coordinator for this group (type 0) or transactional id (type 1).
@@ -126,9 +125,18 @@ fn only<T>(results: Results<T>) -> Result<T, CallError> {
     results.into_values().next().unwrap_or_else(|| Err(CallError::Protocol("it names no partition".into())))
 }
 
-async fn create_topic(controller: &mut Connection, topic: NewTopic<'_>) -> Result<(), CallError> {
-    match in_time(Admin::Broker(controller).create(topic, false)).await {
-        Err(CallError::Code { code: error::TOPIC_ALREADY_EXISTS, .. }) => Ok(()),
+/// Of the `configured` brokers some may be down, and so not `listed`.
+async fn create_topic(
+    controller: &mut Connection,
+    name: &str,
+    listed: usize,
+    configured: usize,
+) -> Result<(), CallError> {
+    // Hosted clusters such as MSK Serverless refuse `segment.bytes`. Without it old copies only stay longer.
+    let (topic, essential) = (creation(name, listed, true), creation(name, listed, false).settings);
+    match in_time(Box::pin(Admin::Broker(controller).create_own(topic, essential, listed.max(configured))))
+        .await
+    {
         Err(CallError::Code { code, text, .. }) if code != error::TOPIC_AUTHORIZATION_FAILED => {
             let text = text.as_deref().unwrap_or("the cluster gives no reason");
             Err(CallError::NotCreated(code, text.replace(char::is_control, " ")))
@@ -210,6 +218,6 @@ mod tests {
     #[tokio::test]
     async fn a_lasting_refusal_has_the_text_of_the_cluster() {
         let expected = "it cannot be created (error code 40): can't alter segment.bytes";
-        assert_eq!(refusal_after(2).await.as_deref(), Some(expected));
+        assert_eq!(refusal_after(usize::MAX).await.as_deref(), Some(expected));
     }
 }
