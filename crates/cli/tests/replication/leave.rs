@@ -99,10 +99,13 @@ fn an_interrupted_clean_copy_goes_on_after_a_restart() {
     let mut world = with_fillers();
     let action = Action::Alter(Arc::new(|answer| {
         for partition in answer.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions")) {
-            partition.set("ErrorCode", TOPIC_AUTHORIZATION_FAILED);
+            // The trial before the copy deletes nothing.
+            if partition.int("LowWatermark") > 0 {
+                partition.set("ErrorCode", TOPIC_AUTHORIZATION_FAILED);
+            }
         }
     }));
-    world.clusters[SECONDARY].inject(Injected { api: DELETE_RECORDS, broker: None, times: 1, action });
+    world.clusters[SECONDARY].inject(Injected { api: DELETE_RECORDS, broker: None, times: 2, action });
     assert!(world.command(CLEAN).expect_err("a refusal").contains("unfinished"));
     without_failover(&mut world, SECONDARY);
     assert_eq!(dry_run(&world)["state"], "not_ready");

@@ -1,6 +1,7 @@
 //! The clean copy of a topic: each unfit partition gets its records again, groups move there, and the originals are deleted.
 //!
-//! Nothing is deleted before the copy is whole and every commit is translated. After any error the step can be repeated.
+//! Nothing is appended before the clusters have shown that they can do every later part. Nothing is deleted before the copy is whole and
+//! every commit is translated. After any error the step can be repeated.
 
 use super::{
     checkpoint::{self, Checkpoint, Overrides},
@@ -11,8 +12,9 @@ use super::{
     topics::{self, Flaws, REORDERED},
 };
 use crate::kafka::{
-    ACKS_MS, Brokers, Fault, Side,
+    ACKS_MS, Brokers, Cause, Fault, Side,
     admin::{
+        ANY,
         groups::{Commit, Commits},
         topics::Setting,
     },
@@ -22,9 +24,10 @@ use pointsman_core::{
     log::{
         Deletion, Stage,
         copy::Original,
-        settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE},
+        settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, is_same},
     },
 };
+use pointsman_wire::ApiKey;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
@@ -51,6 +54,13 @@ const QUIET: Duration = Duration::from_secs(2);
 /// The offsets of each partition's copy, with its doubled first record.
 type Copies = BTreeMap<TopicPartition, Range<i64>>;
 
+/// How a step ends that leaves nothing unfinished.
+enum Outcome {
+    Replaced,
+    /// A cluster cannot do its part, for this reason.
+    Unchanged(Fault),
+}
+
 pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool) -> Result<(), Fault> {
     let (unfinished, mut flaws) = (checkpoint::load(site).await?, Flaws::new());
     let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
@@ -67,13 +77,14 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool
     }
     let logs = Vec::from_iter(flaws.into_keys());
     check_stopped(site, topic, &logs).await?;
-    let outcome = replace(site, topic, &logs, accept_loss).await;
-    outcome.or_else(|why| {
-        refuse(
-            topic,
-            &format!("{why}. Its clean copy is unfinished: repeat the step before any application starts"),
-        )
-    })
+    let why = match replace(site, topic, &logs, accept_loss).await {
+        Ok(Outcome::Replaced) => return Ok(()),
+        Ok(Outcome::Unchanged(why)) => format!("{why}. The topic is unchanged"),
+        Err(why) => {
+            format!("{why}. Its clean copy is unfinished: repeat the step before any application starts")
+        }
+    };
+    refuse(topic, &why)
 }
 
 fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
@@ -131,23 +142,19 @@ async fn replace(
     topic: &Arc<str>,
     logs: &[TopicPartition],
     accept_loss: bool,
-) -> Result<(), Fault> {
+) -> Result<Outcome, Fault> {
     let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
     let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
     let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
     let begun = checkpoint::load(site).await?;
     let (restore, mut copies) = claim(site, logs, &present).await?;
     let due = Vec::from_iter(logs.iter().filter(|log| !copies.contains_key(*log)).cloned());
-    let lifted = LIFTED.iter().filter(|(name, _)| restore.contains_key(*name));
-    alter(site, topic, &lifted.map(|(name, value)| ((*name).into(), Some((*value).into()))).collect())
-        .await?;
-    retried!(site, check_lifted(&mut site.brokers, logs, is_unlifted))?;
     let mut standbys = following(site, logs);
-    for standby in &mut standbys {
-        retried!(
-            site,
-            check_lifted(standby, logs, |setting| setting.name == CLEANUP_POLICY && is_unlifted(setting))
-        )?;
+    match prepare(site, logs, &restore, &mut standbys).await {
+        Err(why) if logs.iter().all(|log| !begun.contains_key(log)) => {
+            return undo(site, logs, restore).await.map(|()| Outcome::Unchanged(why));
+        }
+        prepared => prepared?,
     }
     checkpoint::check_owned(site, logs).await?;
     for log in due {
@@ -174,6 +181,54 @@ async fn replace(
     checkpoint::check_owned(site, logs).await?;
     alter(site, topic, &restore).await?;
     tracing::info!(%topic, partitions = logs.len(), "the topic has a clean copy");
+    checkpoint::store(site, logs, |_| None).await.map(|()| Outcome::Replaced)
+}
+
+/// Lifts the settings, and tries a deletion on each cluster. Some allow that only under the lifted policy.
+async fn prepare(
+    site: &mut Site<'_>,
+    logs: &[TopicPartition],
+    restore: &Overrides,
+    standbys: &mut [Brokers],
+) -> Result<(), Fault> {
+    let of_standby =
+        |why: Fault| Fault::lasting(format!("{why}; repair that standby, or remove it from the chain"));
+    retried!(site, check_offered(&mut site.brokers, &logs[0]))?;
+    for standby in &mut *standbys {
+        retried!(site, check_offered(standby, &logs[0])).map_err(of_standby)?;
+    }
+    let lifted = LIFTED.iter().filter(|(name, _)| restore.contains_key(*name));
+    alter(site, &logs[0].0, &lifted.map(|(name, value)| ((*name).into(), Some((*value).into()))).collect())
+        .await?;
+    retried!(site, check_lifted(&mut site.brokers, logs, is_unlifted))?;
+    retried!(site, try_deletion(&mut site.brokers, &logs[0]))?;
+    for standby in standbys {
+        let is_policy = |setting: &Setting| setting.name == CLEANUP_POLICY && is_unlifted(setting);
+        retried!(site, check_lifted(standby, logs, is_policy)).map_err(of_standby)?;
+        retried!(site, try_deletion(standby, &logs[0])).map_err(of_standby)?;
+    }
+    Ok(())
+}
+
+async fn check_offered(brokers: &mut Brokers, log: &TopicPartition) -> Result<(), Fault> {
+    let (side, admin) = brokers.leader(log).await?;
+    let missing =
+        || side.fault(Cause::Unfit("does not offer DeleteRecords, so the originals would stay".into()));
+    admin.offers(ApiKey::DELETE_RECORDS, ANY).then_some(()).ok_or_else(missing)
+}
+
+/// No record lies before offset 0.
+async fn try_deletion(brokers: &mut Brokers, log: &TopicPartition) -> Result<(), Fault> {
+    let (side, mut admin) = brokers.leader(log).await?;
+    side.ask(admin.delete_records(log, 0, ACKS_MS)).await
+}
+
+/// Ends a step that has appended nothing. A cluster that has refused to change a setting is not asked to restore it.
+async fn undo(site: &mut Site<'_>, logs: &[TopicPartition], mut restore: Overrides) -> Result<(), Fault> {
+    checkpoint::check_owned(site, logs).await?;
+    let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
+    restore.retain(|name, _| present.iter().any(|setting| setting.name == *name && !is_unlifted(setting)));
+    alter(site, &logs[0].0, &restore).await?;
     checkpoint::store(site, logs, |_| None).await
 }
 
@@ -253,7 +308,9 @@ fn can_delete(setting: &Setting) -> bool {
 }
 
 fn is_unlifted(setting: &Setting) -> bool {
-    LIFTED.iter().any(|(name, value)| *name == setting.name && setting.value.as_deref() != Some(value))
+    LIFTED.iter().any(|(name, value)| {
+        *name == setting.name && !setting.value.as_deref().is_some_and(|own| is_same(name, own, value))
+    })
 }
 
 /// As the leader of a partition has them.
