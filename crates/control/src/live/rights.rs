@@ -5,13 +5,15 @@
 
 use crate::kafka::{Admin, CallError};
 use pointsman_wire::{ApiKey, Struct, Value};
+use std::ops::RangeInclusive;
 
-/// The last version that reports rights on the cluster.
-const VERSION: i16 = 10;
+/// The versions that report rights on the cluster and on topics.
+const VERSIONS: RangeInclusive<i16> = 8..=10;
 /// The numbers of operations in Kafka (`AclOperation`), which are also their bit positions.
 pub(crate) const READ: (u32, &str) = (3, "Read");
 pub(crate) const WRITE: (u32, &str) = (4, "Write");
 const DESCRIBE: (u32, &str) = (8, "Describe");
+const CLUSTER_ACTION: (u32, &str) = (9, "ClusterAction");
 /// What the copier needs on a topic, and what does not reach a standby without it.
 const OF_COPIER: [((u32, &str), &str); 6] = [
     (READ, "records"),
@@ -36,7 +38,7 @@ pub(crate) async fn missing(admin: &mut Admin<'_>) -> Result<Vec<String>, CallEr
 
 /// Metadata with rights; `None`: the broker does not report them.
 pub(crate) async fn ask(admin: &mut Admin<'_>) -> Result<Option<Struct>, CallError> {
-    if !admin.offers(ApiKey::METADATA, VERSION..=VERSION) {
+    if !admin.offers(ApiKey::METADATA, VERSIONS) {
         return Ok(None);
     }
     let request = Struct::new()
@@ -44,7 +46,34 @@ pub(crate) async fn ask(admin: &mut Admin<'_>) -> Result<Option<Struct>, CallErr
         .with("AllowAutoTopicCreation", false)
         .with("IncludeClusterAuthorizedOperations", true)
         .with("IncludeTopicAuthorizedOperations", true);
-    admin.send(ApiKey::METADATA, VERSION..=VERSION, request).await.map(Some)
+    admin.send(ApiKey::METADATA, VERSIONS, request).await.map(Some)
+}
+
+/// Whether anything shows that a cluster enforces its ACLs: it denies this user the right of a broker, or it names an authorizer. Some
+/// brokers list ACLs without one.
+pub(crate) async fn are_enforced(admin: &mut Admin<'_>) -> Result<bool, CallError> {
+    let answer = if admin.offers(ApiKey::METADATA, VERSIONS) {
+        let request = Struct::new().with("Topics", Value::Array(Vec::new()));
+        admin
+            .send(ApiKey::METADATA, VERSIONS, request.with("IncludeClusterAuthorizedOperations", true))
+            .await?
+    } else {
+        admin.metadata(0, Some(&[])).await?.0
+    };
+    if answer.has("ClusterAuthorizedOperations")
+        && lacks(answer.i32("ClusterAuthorizedOperations"), CLUSTER_ACTION)
+    {
+        return Ok(true);
+    }
+    for node in Vec::from_iter(answer.structs("Brokers").map(|broker| broker.i32("NodeId"))) {
+        match admin.broker_setting(node, "authorizer.class.name").await {
+            Ok(name) => return Ok(name.is_some_and(|name| !name.is_empty())),
+            // A broker describes only itself.
+            Err(CallError::Code { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
 }
 
 /// Messages about the rights that the copier lacks.

@@ -3,19 +3,19 @@
 //! It has its own connections and deadline. Hosted clusters often refuse these requests, and that is at most a warning.
 
 use super::{
-    kinds::{ACCESS, ACCESS_NOT_COPIED, ACCESS_OF_OTHERS, NOT_VISIBLE, USERS},
+    kinds::{ACCESS, ACCESS_NOT_COPIED, ACCESS_OF_OTHERS, EXTERNAL_RIGHTS, NOT_VISIBLE, UNENFORCED, USERS},
     scope::{Member, Scope},
 };
 use crate::{
     access::clusters::{EVERYBODY, LocalPrincipals, acl_text, user},
     kafka::{Admin, CallError, admin::access::Quota},
-    live,
+    live::{self, rights},
     tasks::spawn_blocking,
 };
 use pointsman_core::{
     access::acl::{ANY, Entry, USER},
     cluster::api_versions::ApiVersions,
-    config::{ClusterSasl, Replication},
+    config::{ClusterSasl, Login, Replication, TokenSource},
     limits::{READINESS_ACCESS, READINESS_UNUSED_ACCESS},
     observe::readiness::Finding,
 };
@@ -27,6 +27,8 @@ use tokio::{task::JoinSet, time::timeout};
 struct Answers {
     /// `None`: it has no authorizer.
     acls: Result<Option<BTreeSet<Entry>>, String>,
+    /// It lists ACLs, and nothing shows that they have an effect.
+    may_ignore_acls: bool,
     quotas: Result<Vec<Quota>, String>,
     users: Result<BTreeSet<String>, String>,
 }
@@ -77,9 +79,24 @@ pub(super) async fn check(scope: &Arc<Scope>, offered: &ApiVersions, standbys: V
     found
 }
 
+/// The clusters on which IAM policies decide, and no ACL.
+pub(super) fn policies(scope: &Scope) -> Option<Finding> {
+    let has_iam = |member: &&Member| {
+        let mut logins = member.config.access.sasl.iter().chain(member.config.access.credentials.values());
+        logins.any(|sasl| matches!(sasl.login, Login::Token { source: TokenSource::AwsMskIam(_), .. }))
+    };
+    let names = scope.standbys.iter().chain([&scope.active]).filter(has_iam).map(|of| &of.config.name);
+    EXTERNAL_RIGHTS.naming(None, "the IAM policies of clusters are neither copied nor compared", names)
+}
+
 async fn read(member: &Member) -> Answers {
     let text = |error: CallError| format!("{}: {}", member.config.name, error.with_api());
-    let failed = |why: String| Answers { acls: Err(why.clone()), quotas: Err(why.clone()), users: Err(why) };
+    let failed = |why: String| Answers {
+        acls: Err(why.clone()),
+        may_ignore_acls: false,
+        quotas: Err(why.clone()),
+        users: Err(why),
+    };
     let mut answers = failed(text(CallError::late(READINESS_ACCESS)));
     let asked = async {
         for server in &member.servers {
@@ -89,6 +106,9 @@ async fn read(member: &Member) -> Answers {
                     answers.acls = admin.acls().await.map_err(text);
                     answers.quotas = admin.quotas().await.map_err(text);
                     answers.users = admin.scram_users().await.map_err(text);
+                    if matches!(&answers.acls, Ok(Some(acls)) if !acls.is_empty()) {
+                        answers.may_ignore_acls = matches!(rights::are_enforced(&mut admin).await, Ok(false));
+                    }
                     return;
                 }
                 Err(error) => answers = failed(text(error)),
@@ -105,6 +125,9 @@ fn compare(scope: &Scope, standby: &Member, clients: &Clients, both: [&Answers; 
     let mut comparison = Comparison { scope, standby, clients, local, found: Vec::new() };
     if let Some([wanted, found]) = comparison.visible("ACLs", both.map(|answers| &answers.acls)) {
         comparison.acls(wanted.as_ref(), found.as_ref());
+        if let Some(wanted) = wanted.as_ref().filter(|wanted| !wanted.is_empty()) {
+            comparison.unproved(wanted, both[1].may_ignore_acls);
+        }
     }
     if let Some([wanted, found]) = comparison.visible("quotas", both.map(|answers| &answers.quotas)) {
         comparison.quotas(wanted, found);
@@ -151,6 +174,18 @@ impl Comparison<'_> {
             }
             (None, _) => {}
         }
+    }
+
+    /// What equal ACLs do not prove.
+    fn unproved(&mut self, wanted: &BTreeSet<Entry>, may_ignore_acls: bool) {
+        let name = &self.standby.config.name;
+        if may_ignore_acls {
+            self.found.push(UNENFORCED.found(name, &format!("nothing shows that {name} enforces its ACLs")));
+        }
+        let principals = wanted.iter().map(|entry| &entry.principal);
+        let roles = principals.filter(|of| !of.starts_with(USER) && !self.local.0.contains(*of));
+        let what = "the members of roles and groups are neither copied nor compared";
+        self.found.extend(EXTERNAL_RIGHTS.naming(name, what, BTreeSet::from_iter(roles)));
     }
 
     fn quotas(&mut self, wanted: &[Quota], found: &[Quota]) {

@@ -120,6 +120,18 @@ pub(super) const ACCESS_NOT_COPIED: Kind = Kind {
     consequence: "These principals have other rights or quotas there.",
     remedy: "Wait for copy.access. If this stays, the leader's log says why; then make them equal yourself.",
 };
+pub(super) const UNENFORCED: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "Clients may be allowed everything after a failover.",
+    remedy: "Turn on authorization there. It shows once Pointsman's user is no super user, and has only what pointsman rights prints.",
+};
+pub(super) const EXTERNAL_RIGHTS: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "Applications can have other rights after a failover.",
+    remedy: "Keep them equal yourself. A role that is listed in local_principals is not named.",
+};
 pub(super) const USERS: Kind = Kind {
     check: "access",
     severity: Warning,
@@ -340,7 +352,7 @@ pub(super) const JOURNAL: Kind = Kind {
     check: "state",
     severity: Warning,
     consequence: "A failover aborts open transactions, and can show a part of a committed one.",
-    remedy: "Give Pointsman's user Create, Read and Write on the topics __pointsman-*. Or set copy.journal to false, which accepts that, and during a failover gives up the acknowledged records in the journal.",
+    remedy: "Repair what the reason names: a journal needs brokers that describe transactions, and Create, Read and Write on the topics __pointsman-*. Or set copy.journal to false, which accepts that, and during a failover gives up the acknowledged records in the journal.",
 };
 pub(super) const STATE_COPY: Kind = Kind {
     check: "state",

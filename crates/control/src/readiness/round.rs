@@ -78,6 +78,7 @@ fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, In
     let mut memory = scope.active.memory.blocking_lock();
     found.extend(external::lags(scope, &mut memory));
     found.extend(clients::settings(scope));
+    found.extend(access::policies(scope));
     found.extend(coverage::returned(scope));
     found.extend(seen.iter().flat_map(|seen| coverage::uncopied(scope, &seen.topology)));
     let active = seen.as_ref().map(|seen| Side { member: &scope.active, seen, memory: &memory });
@@ -168,6 +169,25 @@ mod tests {
             serves: Box::new(|_| true),
             differences: Box::new(|_| Vec::new()),
         }
+    }
+
+    #[tokio::test]
+    async fn a_login_with_iam_is_named_because_its_policies_are_not_compared() {
+        let login = "sasl: { mechanism: OAUTHBEARER, aws_msk_iam: { region: eu-west-1 } }, tls: {}";
+        let text = CONFIG.replace("[127.0.0.1:2]", &format!("[127.0.0.1:2], {login}"));
+        let config = Config::parse(&text, "pointsman.yaml", Path::new("")).expect("valid");
+        let mut scope = scope([&sandbox("a", "1").await, &sandbox("b", "1").await]);
+        scope.standbys[0].config = config.clusters[1].clone();
+
+        // No request is sent, so no token is needed.
+        let found =
+            spawn_blocking(move || compare(&scope, (None, Vec::new()), Vec::new())).await.expect("it ends");
+
+        let problem = "the IAM policies of clusters are neither copied nor compared: b";
+        assert_eq!(
+            Vec::from_iter(found.iter().map(|of| (of.severity, &*of.problem))),
+            [(Severity::Warning, problem)]
+        );
     }
 
     #[tokio::test]

@@ -64,7 +64,9 @@ async fn probe(link: &Arc<Link>) -> Result<(), Fault> {
     for brokers in [&mut source, &mut target] {
         let (side, admin) = brokers.controller().await?;
         if !admin.lists_transactions() && !link.has_manifests {
-            return Err(side.fault(Cause::Unfit("is older than Kafka 3.0".into())));
+            return Err(side.fault(Cause::Unfit(
+                "does not offer DescribeTransactions and ListTransactions, which Kafka has since 3.0".into(),
+            )));
         }
     }
     // A cluster creates its transaction log at the first question, and no failover should wait for that.
