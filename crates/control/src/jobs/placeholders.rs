@@ -19,6 +19,7 @@ use pointsman_core::{
     cluster::Cluster,
     groups::members::{Members, Placeholder},
     limits::{FORM_DELAYS, PLACEHOLDER_SESSION},
+    support::error::CLUSTER_AUTHORIZATION_FAILED,
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -32,7 +33,8 @@ use tokio_util::{
 };
 
 const DELAY_KEY: &str = "group.initial.rebalance.delay.ms";
-/// Kafka's default. An inherited placeholder assumes it, because its first heartbeat cannot wait.
+/// Kafka's default. It is assumed for brokers that do not describe the setting, and by an inherited placeholder, whose first heartbeat
+/// cannot wait.
 const DEFAULT_DELAY: Duration = Duration::from_secs(3);
 /// No placeholder stays longer, whatever its broker does.
 const LIFE: Duration = Duration::from_secs(120);
@@ -140,12 +142,15 @@ impl Placeholders {
         let side = self.side(&self.target);
         let node = side.listed_after(None);
         let mut broker = side.open(node, STEP).await?;
-        let millis = Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await?;
-        let hidden = || format!("{DELAY_KEY} is not shown; that needs DescribeConfigs on the cluster");
-        millis
-            .and_then(|text| text.parse().ok())
-            .map(Duration::from_millis)
-            .ok_or_else(|| CallError::Unanswered(hidden()))
+        match Admin::Broker(&mut broker).broker_setting(node, DELAY_KEY).await {
+            Ok(millis) => {
+                Ok(millis.and_then(|text| text.parse().ok()).map_or(DEFAULT_DELAY, Duration::from_millis))
+            }
+            Err(CallError::Code { code: CLUSTER_AUTHORIZATION_FAILED, .. }) => Err(CallError::Unanswered(
+                format!("{DELAY_KEY} is not shown; that needs DescribeConfigs on the cluster"),
+            )),
+            Err(error) => Err(error),
+        }
     }
 
     async fn form(

@@ -98,11 +98,13 @@ impl Scope {
         all
     }
 
-    /// A group that reads only other topics loses nothing at a switch.
+    /// A group that reads only other topics, or the cluster's own, loses nothing at a switch.
     fn concerns(&self, group: &Group) -> bool {
         let mut read = group.members.iter().flat_map(|member| member.assignment.iter().flatten());
+        let is_of_cluster =
+            group.topics().next().is_some() && group.topics().all(|topic| is_cluster_local(topic));
         group.members.is_empty()
-            || self.has_all_topics
+            || (self.has_all_topics && !is_of_cluster)
             || read.any(|(topic, _)| self.topics.contains(topic.as_str()))
     }
 }

@@ -1,12 +1,14 @@
 //! The requests of a member of a classic group that reads nothing.
 
 use super::{
-    Admin,
+    Admin, check,
     groups::{Group, Member},
 };
 use crate::kafka::{CallError, connection::CLIENT};
 use bytes::Bytes;
-use pointsman_core::{groups::members::Placeholder, limits::PLACEHOLDER_SESSION};
+use pointsman_core::{
+    groups::members::Placeholder, limits::PLACEHOLDER_SESSION, support::error::MEMBER_ID_REQUIRED,
+};
 use pointsman_wire::{ApiKey, Struct};
 
 /// Version 0 of a consumer's subscription, without topics and user data.
@@ -23,8 +25,7 @@ impl Admin<'_> {
             .with("Protocols", vec![protocol])
             .with("SessionTimeoutMs", timeout)
             .with("RebalanceTimeoutMs", timeout);
-        // Later versions need a request for the id first.
-        let joined = self.call(ApiKey::JOIN_GROUP, 2..=3, join).await?;
+        let joined = self.join(join).await?;
         let own =
             Placeholder { member: joined.str("MemberId").into(), generation: joined.i32("GenerationId") };
         if joined.structs("Members").count() != 1 {
@@ -38,6 +39,19 @@ impl Admin<'_> {
         )
         .await?;
         Ok(Some(own))
+    }
+
+    /// Versions from 4 on need a request for the id first (KIP-394), so they come second.
+    async fn join(&mut self, mut request: Struct) -> Result<Struct, CallError> {
+        if self.offers(ApiKey::JOIN_GROUP, 2..=3) {
+            return self.call(ApiKey::JOIN_GROUP, 2..=3, request).await;
+        }
+        let answer = self.send(ApiKey::JOIN_GROUP, 4..=5, request.clone()).await?;
+        if answer.i16("ErrorCode") != MEMBER_ID_REQUIRED {
+            return check(ApiKey::JOIN_GROUP, &answer).map(|()| answer);
+        }
+        request.set("MemberId", answer.str("MemberId"));
+        self.call(ApiKey::JOIN_GROUP, 4..=5, request).await
     }
 
     /// Returns the error code.
