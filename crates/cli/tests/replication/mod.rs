@@ -38,4 +38,5 @@ mod switches;
 mod synchronous;
 mod topics;
 mod unstored;
+mod vendors;
 mod world;

@@ -48,7 +48,7 @@ impl World {
     }
 
     #[track_caller]
-    fn until_green(&self) -> Value {
+    pub(super) fn until_green(&self) -> Value {
         until(|| {
             self.readiness()
                 .and_then(|all| if all["verdict"] == "ready" { Ok(all) } else { Err(format!("{all:#}")) })
