@@ -255,6 +255,11 @@ impl Cluster {
         self.shared.change(|world| world.refused_topic = topic.map(Into::into));
     }
 
+    /// Every Produce gets this error, as on Redpanda with a full disk (8) or in recovery mode (44). `None` ends that.
+    pub fn fail_produces(&self, code: Option<i16>) {
+        self.shared.change(|world| world.produce_error = code);
+    }
+
     /// Requests that give a topic this setting, or change it, fail with `POLICY_VIOLATION`. `None` ends that.
     pub fn refuse_setting(&self, name: Option<&str>) {
         self.shared.change(|world| world.refused_setting = name.map(Into::into));

@@ -94,6 +94,7 @@ fn append(
     if !(-1..=1).contains(&acks) {
         return Err(INVALID_REQUIRED_ACKS);
     }
+    world.produce_error.map_or(Ok(()), Err)?;
     let led = world.led(call.broker, topic, index, -1)?;
     let settings = &world.brokers[call.broker].view.topics[topic];
     let setting =

@@ -19,7 +19,8 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     let view = &world.brokers[call.broker].view;
     let brokers = view.live().map(|b| broker(&world, b));
     let topics: Vec<Struct> = if wants_all(call) {
-        view.topics.iter().map(|(name, topic)| describe(call, &world, view, name, topic)).collect()
+        let shown = view.topics.iter().filter(|(name, _)| is_shown(&world, name));
+        shown.map(|(name, topic)| describe(call, &world, view, name, topic)).collect()
     } else {
         call.request.structs("Topics").map(|asked| one(call, &world, view, asked)).collect()
     };
@@ -38,6 +39,10 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 pub(super) fn controller(world: &World, broker: usize) -> i32 {
     let view = &world.brokers[broker].view;
     world.opt_node_id(view.live().nth(usize::try_from(view.offset).unwrap_or(0) % view.live().count().max(1)))
+}
+
+fn is_shown(world: &World, topic: &str) -> bool {
+    !world.spec.dialect.logs().hides_coordinators || topic != crate::world::Coordinated::Transactions.topic()
 }
 
 fn wants_all(call: &Call<'_>) -> bool {
@@ -60,7 +65,7 @@ fn one(call: &Call<'_>, world: &World, view: &Image, asked: &Struct) -> Struct {
         Some(name) => view.topics.get_key_value(name),
         None => view.name_of(id).and_then(|name| view.topics.get_key_value(name)),
     };
-    if let Some((name, topic)) = known {
+    if let Some((name, topic)) = known.filter(|(name, _)| is_shown(world, name)) {
         return describe(call, world, view, name, topic);
     }
     let code = match name {

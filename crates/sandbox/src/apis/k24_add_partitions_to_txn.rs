@@ -96,6 +96,7 @@ async fn decide(call: &Call<'_>, asked: &Asked<'_>, partitions: &[Partition]) ->
         }
         let added = partitions.iter().cloned();
         world.transactions.add(asked.id, asked.producer, added, protocol, now_ms())?;
+        world.write_fences(call.broker, asked.producer, partitions)?;
         Ok(vec![NONE; partitions.len()])
     })
     .await

@@ -21,7 +21,7 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 
 fn partition(call: &Call<'_>, world: &mut World, topic: &str, index: i32) -> Struct {
     let led = world.led(call.broker, topic, index, -1);
-    let code = crate::log::code(&led);
+    let (code, hides) = (crate::log::code(&led), world.spec.dialect.logs().hides_coordinators);
     let states: Vec<Struct> = led.map_or_else(
         |_| Vec::new(),
         |led| {
@@ -31,7 +31,7 @@ fn partition(call: &Call<'_>, world: &mut World, topic: &str, index: i32) -> Str
                     .with("ProducerEpoch", i32::from(of.epoch))
                     .with("LastSequence", of.last_sequence)
                     .with("LastTimestamp", of.last_timestamp)
-                    .with("CoordinatorEpoch", of.coordinator_epoch)
+                    .with("CoordinatorEpoch", if hides { -1 } else { of.coordinator_epoch })
                     .with("CurrentTxnStartOffset", of.transaction_start)
             };
             world.log(call.broker, led.key).producer_states().map(state).collect()

@@ -23,6 +23,10 @@ fn describe(call: &Call<'_>, world: &World, id: &str) -> Struct {
         Err(code) => Err(code),
     };
     match found {
+        Ok(mut found) if world.spec.dialect.logs().hides_coordinators => {
+            found.partitions.retain(|(topic, _)| topic != Coordinated::Groups.topic());
+            to_entry(&Description { started_ms: found.changed_ms, ..found })
+        }
         Ok(found) => to_entry(&found),
         Err(code) => Struct::new().with("TransactionalId", id).with("ErrorCode", code),
     }

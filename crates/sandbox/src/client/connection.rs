@@ -197,6 +197,14 @@ impl Connection {
         self.call_within(key, version, body, self.request_timeout).await
     }
 
+    /// As [`call`](Self::call), in a lower version if the broker lacks this one.
+    ///
+    /// # Errors
+    /// As there.
+    pub async fn call_up_to(&self, key: i16, most: i16, body: &Struct) -> Result<Struct, ClientError> {
+        self.call(key, self.version(key, most).unwrap_or(most), body).await
+    }
+
     /// Sends a request and waits for its answer, for as long as `limit`.
     ///
     /// # Errors

@@ -76,7 +76,7 @@ pub fn error_code(answer: &Struct) -> Option<i16> {
 async fn call(address: &str, (key, version): (ApiKey, i16), request: &Struct) -> Result<Struct, String> {
     for _ in 0..ATTEMPTS {
         if let Ok(connection) = Connection::open(address, &ClientConfig::new([address])).await
-            && let Ok(answer) = connection.call(key.0, version, request).await
+            && let Ok(answer) = connection.call_up_to(key.0, version, request).await
         {
             match error_code(&answer) {
                 None => return Ok(answer),

@@ -4,6 +4,7 @@
 //! are true, and proves nothing about the real broker.
 
 mod admin;
+mod logs;
 mod settings;
 
 pub(crate) use admin::{Admin, Canary};

@@ -103,6 +103,16 @@ impl Batch {
         Self { bytes, header, base: 0, last: 0, epoch: -1, max_timestamp: now_ms, marker, append_time: -1 }
     }
 
+    /// What begins a producer's transaction in some dialects. It has an offset, and no bytes.
+    pub(crate) fn fence(producer: i64, epoch: i16, now_ms: i64) -> Self {
+        let end = Self::end(producer, epoch, Marker { commit: false, coordinator_epoch: -1 }, now_ms);
+        Self { bytes: Bytes::new(), marker: None, ..end }
+    }
+
+    pub(crate) fn is_fence(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
     /// The time that a broker answers: −1 for the producer's own.
     pub(crate) fn append_time(&self) -> i64 {
         self.append_time
@@ -111,9 +121,9 @@ impl Batch {
     /// Gives the batch its place in the log.
     pub(crate) fn place(&mut self, base: i64, epoch: i32) {
         let mut bytes = BytesMut::from(std::mem::take(&mut self.bytes));
-        // Both lie in the header, which is there.
+        // Both lie in the header, which only a fence lacks.
         let placed = patch_base_offset(&mut bytes, base) && patch_partition_leader_epoch(&mut bytes, epoch);
-        debug_assert!(placed);
+        debug_assert!(placed || bytes.is_empty());
         self.bytes = bytes.freeze();
         self.header.base_offset = base;
         self.header.partition_leader_epoch = epoch;

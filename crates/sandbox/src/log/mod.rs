@@ -110,6 +110,15 @@ impl ReplicaLog {
         Ok(base)
     }
 
+    /// Begins a producer's transaction with a fence, as the leader of `epoch`.
+    pub(crate) fn begin_transaction(&mut self, producer: (i64, i16), epoch: i32, now_ms: i64) {
+        if !self.is_open(producer.0, producer.1) {
+            let mut fence = Batch::fence(producer.0, producer.1, now_ms);
+            fence.place(self.end, epoch);
+            self.push(fence);
+        }
+    }
+
     /// Has this producer a transaction open here, in this epoch?
     pub(crate) fn is_open(&self, producer: i64, epoch: i16) -> bool {
         self.producers.is_open(producer, epoch)
@@ -258,7 +267,7 @@ impl ReplicaLog {
         let fitting = self.batches.range(from..).take_while(|b| b.last < below);
         let mut taken: Vec<&Batch> = Vec::new();
         let mut size = 0;
-        for batch in fitting {
+        for batch in fitting.filter(|batch| !batch.is_fence()) {
             if size + batch.bytes.len() > max && !(at_least_one && taken.is_empty()) {
                 break;
             }
@@ -285,7 +294,12 @@ impl ReplicaLog {
             left = left.saturating_sub(b.bytes.len());
             whole
         };
-        self.batches.range(from..).take_while(within).last().map_or(offset, |b| b.last + 1)
+        self.batches
+            .range(from..)
+            .take_while(within)
+            .filter(|b| !b.is_fence())
+            .last()
+            .map_or(offset, |b| b.last + 1)
     }
 
     /// Bytes between `offset` and `below`, without copying any.
@@ -319,14 +333,15 @@ impl ReplicaLog {
 
     /// The first batch whose newest record is not older than `timestamp`: its offset, timestamp and epoch.
     pub(crate) fn find_time(&self, timestamp: i64, below: i64) -> Option<(i64, i64, i32)> {
-        let found = self.batches.iter().find(|b| b.last < below && b.max_timestamp >= timestamp)?;
+        let found =
+            self.batches.iter().find(|b| b.last < below && b.max_timestamp >= timestamp && !b.is_fence())?;
         let (offset, at) = found.first_since(timestamp);
         Some((offset.max(self.start), at, found.epoch))
     }
 
     /// The newest timestamp: offset, timestamp, epoch.
     pub(crate) fn newest_time(&self, below: i64) -> Option<(i64, i64, i32)> {
-        let readable = self.batches.iter().filter(|b| b.last < below);
+        let readable = self.batches.iter().filter(|b| b.last < below && !b.is_fence());
         let newest = readable.reduce(|a, b| if b.max_timestamp > a.max_timestamp { b } else { a })?;
         let (offset, at) = newest.first_since(newest.max_timestamp);
         Some((offset, at, newest.epoch))

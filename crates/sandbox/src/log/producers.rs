@@ -119,7 +119,9 @@ impl Producers {
             self.transactions.end(id, batch.base, marker.commit);
             return;
         }
-        producer.remember(batch);
+        if !batch.is_fence() {
+            producer.remember(batch);
+        }
         if batch.header.is_transactional() {
             self.transactions.begin(id, batch.base);
         }

@@ -50,6 +50,8 @@ pub(crate) struct Description {
     pub(crate) timeout_ms: i32,
     /// −1: none was begun since the producer introduced itself.
     pub(crate) started_ms: i64,
+    /// When it was begun, or last got partitions.
+    pub(crate) changed_ms: i64,
     pub(crate) partitions: Vec<Partition>,
 }
 

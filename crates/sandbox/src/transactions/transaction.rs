@@ -88,6 +88,7 @@ pub(super) struct Transaction {
     protocol: Protocol,
     timeout_ms: i32,
     started_ms: i64,
+    added_ms: i64,
     pub(super) partitions: BTreeSet<Partition>,
 }
 
@@ -103,6 +104,7 @@ impl Transaction {
             protocol: Protocol::V1,
             timeout_ms: 0,
             started_ms: -1,
+            added_ms: -1,
             partitions: BTreeSet::new(),
         }
     }
@@ -186,7 +188,7 @@ impl Transaction {
             self.state = State::Ongoing;
             self.started_ms = now;
         }
-        self.protocol = protocol;
+        (self.protocol, self.added_ms) = (protocol, now);
         self.previous_producer = self.producer;
         self.partitions.extend(partitions);
         Ok(())
@@ -287,6 +289,7 @@ impl Transaction {
             state: self.state,
             timeout_ms: self.timeout_ms,
             started_ms: self.started_ms,
+            changed_ms: self.started_ms.max(self.added_ms),
             partitions: self.partitions.iter().cloned().collect(),
         }
     }

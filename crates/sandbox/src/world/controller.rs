@@ -220,7 +220,8 @@ impl World {
     }
 
     /// Adds a topic whose partitions' replicas are given; the first of each that lives leads.
-    pub(crate) fn add_topic(&mut self, name: &str, topic: Topic) {
+    pub(crate) fn add_topic(&mut self, name: &str, mut topic: Topic) {
+        self.give_first_epoch(&mut topic.partitions);
         let id = topic.id;
         let leaders: Vec<(Option<usize>, i32)> =
             topic.partitions.iter().map(|p| (p.leader, p.leader_epoch)).collect();
@@ -229,7 +230,8 @@ impl World {
     }
 
     /// Adds partitions to a topic.
-    pub(crate) fn add_partitions(&mut self, name: &str, more: Vec<Partition>) {
+    pub(crate) fn add_partitions(&mut self, name: &str, mut more: Vec<Partition>) {
+        self.give_first_epoch(&mut more);
         let leaders: Vec<(Option<usize>, i32)> = more.iter().map(|p| (p.leader, p.leader_epoch)).collect();
         let added = self.edit(|image| {
             let topic = image.topics.get_mut(name)?;
@@ -240,6 +242,10 @@ impl World {
         if let Some((id, first)) = added {
             self.start_leaders(id, first, &leaders);
         }
+    }
+
+    fn give_first_epoch(&self, new: &mut [Partition]) {
+        new.iter_mut().for_each(|partition| partition.leader_epoch += self.spec.dialect.logs().first_epoch);
     }
 
     fn start_leaders(&mut self, id: uuid::Uuid, first: i32, leaders: &[(Option<usize>, i32)]) {

@@ -76,6 +76,8 @@ pub(crate) struct World {
     pub(crate) refuse_credentials: bool,
     /// The topic that takes no records.
     pub(crate) refused_topic: Option<String>,
+    /// The error of every Produce.
+    pub(crate) produce_error: Option<i16>,
     /// The setting that no request may give a topic.
     pub(crate) refused_setting: Option<String>,
     /// The throttle time of each Fetch; zero: no quota is used up.
@@ -140,6 +142,7 @@ impl Shared {
             acls: Vec::new(),
             refuse_credentials: false,
             refused_topic: None,
+            produce_error: None,
             refused_setting: None,
             fetch_throttle: Duration::ZERO,
             injected: Vec::new(),

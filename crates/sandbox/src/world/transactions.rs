@@ -95,6 +95,29 @@ impl World {
         Ok(())
     }
 
+    /// Writes the fence of each partition that has joined a transaction, if the dialect has those.
+    pub(crate) fn write_fences(
+        &mut self,
+        from: usize,
+        producer: Producer,
+        all: &[Partition],
+    ) -> Result<(), i16> {
+        for (topic, index) in
+            all.iter().filter(|_| self.spec.dialect.logs().writes_fences).collect::<Vec<_>>()
+        {
+            let leader = self.image.partition(topic, *index).and_then(|partition| partition.leader);
+            let leader =
+                leader.filter(|leader| self.reachable(from, *leader)).ok_or(CONCURRENT_TRANSACTIONS)?;
+            let led = self.led(leader, topic, *index, -1).map_err(|_| CONCURRENT_TRANSACTIONS)?;
+            self.log(leader, led.key).begin_transaction(producer, led.partition.leader_epoch, now_ms());
+            self.replicate(leader, led.key, &led.partition);
+            if !self.can_commit(leader, &led.partition) {
+                return Err(CONCURRENT_TRANSACTIONS);
+            }
+        }
+        Ok(())
+    }
+
     /// A batch of a transaction is to be appended to a log: is the partition in the transaction, or can it join?
     pub(crate) fn join_transaction(
         &mut self,
