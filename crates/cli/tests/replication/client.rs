@@ -90,7 +90,7 @@ impl Client {
         let request = patient()
             .with("Acks", -1)
             .with("TopicData", vec![named(topic).with("PartitionData", vec![partition])]);
-        let answer = self.0.borrow_mut().call(PRODUCE.0, PRODUCE.1, &request).expect("an answer");
+        let answer = self.0.borrow_mut().call_up_to(PRODUCE.0, PRODUCE.1, &request).expect("an answer");
         first(&answer, ["Responses", "PartitionResponses"]).i16("ErrorCode")
     }
 
@@ -365,7 +365,7 @@ impl Client {
     }
 
     pub(super) fn try_call(&self, (key, version): Api, request: &Struct) -> Result<Struct, String> {
-        let answer = self.0.borrow_mut().call(key, version, request)?;
+        let answer = self.0.borrow_mut().call_up_to(key, version, request)?;
         if has_error(&answer) { Err(format!("api {key}: {answer:?}")) } else { Ok(answer) }
     }
 }

@@ -23,6 +23,7 @@ mod mirrored_migrations;
 mod partial;
 mod placeholders;
 mod protection;
+mod raft;
 mod readiness;
 mod records;
 mod repeats;

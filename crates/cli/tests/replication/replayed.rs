@@ -1,5 +1,6 @@
 //! Transactions that are open at a planned switch go on on its target.
 
+mod fences;
 mod flink;
 mod journal;
 mod manifests;

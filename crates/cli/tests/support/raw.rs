@@ -21,6 +21,8 @@ pub(crate) struct Raw {
     user: Option<String>,
     stream: Option<TcpStream>,
     pub(crate) client_id: &'static str,
+    /// The newest version of each API, once [`Raw::call_up_to`] has needed a lower one.
+    newest: BTreeMap<i16, i16>,
 }
 
 impl Raw {
@@ -31,7 +33,7 @@ impl Raw {
 
     /// Somebody who sends no two requests in a row to the same address.
     pub(crate) fn roaming(addresses: Vec<SocketAddr>) -> Self {
-        Self { addresses, user: None, stream: None, client_id: "raw" }
+        Self { addresses, user: None, stream: None, client_id: "raw", newest: BTreeMap::new() }
     }
 
     /// One request and its answer.
@@ -41,6 +43,19 @@ impl Raw {
             self.open()?;
         }
         self.exchange(key, version, body).inspect_err(|_| self.stream = None)
+    }
+
+    /// The same, but after a failure it asks which versions are offered, and keeps to those.
+    pub(crate) fn call_up_to(&mut self, key: i16, most: i16, body: &Struct) -> Result<Struct, String> {
+        let version = self.newest.get(&key).map_or(most, |newest| most.min(*newest));
+        self.call(key, version, body).inspect_err(|_| {
+            self.newest = self
+                .offered()
+                .unwrap_or_default()
+                .into_iter()
+                .map(|(key, (_, newest))| (key, newest))
+                .collect();
+        })
     }
 
     /// Apis that are offered, with their oldest and newest versions.

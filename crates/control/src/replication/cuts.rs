@@ -25,6 +25,8 @@ struct Unchecked {
     key: TopicPartition,
     log: log::Log,
     epochs: Epochs,
+    /// No check has met this leader epoch or a higher one.
+    is_epoch_new: bool,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -118,6 +120,7 @@ fn unchecked(link: &Link) -> BTreeMap<i32, Vec<Unchecked>> {
                     key: key.clone(),
                     log: log.clone(),
                     epochs,
+                    is_epoch_new: checked < Some(current),
                 });
             }
         }
@@ -125,13 +128,22 @@ fn unchecked(link: &Link) -> BTreeMap<i32, Vec<Unchecked>> {
     due
 }
 
+/// The leader epoch that a new partition may have: 0 on Apache Kafka, and 1 where it is a term of Raft.
+fn first_epoch(link: &Link) -> i32 {
+    let topology = link.source.cluster.topology.load();
+    let mut partitions = topology.topics.values().flat_map(|topic| topic.partitions.iter());
+    i32::from(!partitions.any(|partition| partition.epoch == 0))
+}
+
 async fn check(link: &Link, brokers: &mut Brokers, node: i32, due: &[Unchecked]) -> Result<(), Fault> {
     let (side, mut admin) = brokers.admin(node).await?;
     let asked = Vec::from_iter(due.iter().map(|partition| (partition.key.clone(), partition.epochs)));
     let (mut ends, mut cuts) = (side.ask(admin.epoch_ends(&asked)).await?, Vec::new());
-    for Unchecked { key, log, epochs } in due {
+    let first_epoch = first_epoch(link);
+    for Unchecked { key, log, epochs, is_epoch_new } in due {
         // Without ids, only an election tells a cut from a topic that was created again.
-        let is_same = epochs.current > 0 || link.source.topic_id(&key.0).is_some_and(|id| !id.is_nil());
+        let is_elected = *is_epoch_new && epochs.current > first_epoch;
+        let is_same = is_elected || link.source.topic_id(&key.0).is_some_and(|id| !id.is_nil());
         let is_cut = |end| is_same && (0..log.open().real).contains(&end);
         let note = |epoch| link.send(key, Event::Uncut(Uncut { first: log.open().first, epoch }));
         let answer = ends.remove(key);

@@ -173,9 +173,9 @@ pub(super) fn first_lacking(link: &Link, reads: i64) -> Option<(String, bool)> {
         let offsets = [source.start(topic, index), source.end(topic, index)];
         let standing =
             Standing::of(link, (key, &link.log(key)), (&partition, Common::of(link, topic)), offsets);
-        let is_journaled = unstable
-            .get(key)
-            .is_some_and(|numbers| numbers.start <= standing.copied && numbers.end >= standing.end);
+        let is_journaled = unstable.get(key).is_some_and(|unstable| {
+            unstable.follows(&partition, standing.copied) && unstable.numbers.end >= standing.end
+        });
         // Nobody is owed what a standby in sync lacks.
         let is_protected = link.is_in_sync() && link.covers(topic) && !link.is_unprotected(topic);
         let is_idle = trouble.is_some_and(|trouble| trouble.stuck.is_none()) && offsets[1].is_some();
@@ -296,8 +296,11 @@ fn measure(link: &Link, marks: &mut BTreeMap<TopicPartition, Marks>) -> CopyProg
             let longest_copy = partition.measured.longest_copy.max(standing.copied);
             // A copy that has begun anew needs a stored place for each span.
             let lacks_spans = standing.copied < longest_copy.min(log.open().first);
-            let journaled = unstable.get(key).filter(|numbers| numbers.start == standing.copied);
-            let journaled = journaled.map_or(0, |numbers| standing.missing.min(numbers.end - numbers.start));
+            let journaled = unstable.get(key).filter(|unstable| {
+                unstable.stable >= standing.copied && unstable.follows(partition, standing.copied)
+            });
+            let journaled =
+                journaled.map_or(0, |unstable| standing.missing.min(unstable.numbers.end - standing.copied));
             (standing.copied, standing.missing) = (standing.copied + journaled, standing.missing - journaled);
             let first = link.target.cluster.ends.start(name, index).unwrap_or(0);
             let Measured { was_empty, start, .. } = partition.measured;

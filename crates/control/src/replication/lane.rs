@@ -286,6 +286,9 @@ impl Lane {
             sleep(RETRY).await;
             return Ok(found);
         }
+        // Otherwise records of other partitions may have left no room.
+        let is_empty =
+            answers.values().flatten().all(|of| of.bytes("Records").is_none_or(bytes::Bytes::is_empty));
         for (log, offset) in wanted {
             match self.source.side.part(answers.remove(&log)).map(Fetched::from) {
                 Ok(fetched) if let Some(epoch) = self.partitions[&log].unchecked_epoch(&fetched) => {
@@ -297,12 +300,13 @@ impl Lane {
                     self.remove(&log, Ok(()));
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
-                Ok(fetched) if fetched.stable <= offset => {
-                    if fetched.stable < fetched.end && self.link.has_journal() {
-                        self.link.note_transactional(&log.0);
-                    }
+                Ok(fetched) if fetched.stable <= offset || (is_empty && fetched.stable < fetched.end) => {
                     self.link.advance(&log, self.partitions[&log].cursor);
                     self.partitions[&log].mark(&self.link, &log);
+                    if fetched.stable < fetched.end && self.link.has_journal() {
+                        self.link.note_transactional(&log.0);
+                        self.send(&log, LaneEvent::Held);
+                    }
                 }
                 Ok(_) => {}
                 Err(fault) => self.remove(&log, Err(fault)),

@@ -30,6 +30,8 @@ pub(super) struct Partition {
     pub(super) due: Now,
     /// The end of the copy, as last checked or acknowledged. `None` while another instance copies it.
     pub(super) cursor: Option<Cursor>,
+    /// Its lane has got all that is stable, and an open transaction holds back the rest.
+    pub(super) is_held: bool,
     pub(super) memory: Memory,
     /// The log that `memory` refers to.
     log: Option<Log>,
@@ -179,6 +181,8 @@ pub(super) enum SurveyEvent {
 pub(super) enum LaneEvent {
     /// The copy has got this far without a fault.
     Advanced(Cursor),
+    /// See [`Partition::is_held`].
+    Held,
     /// The next write has to begin with this cursor; `None`: the survey has to find one.
     Continues(Option<Cursor>),
     /// The copy has ended at this gap, or at the end of a span.
@@ -277,11 +281,14 @@ impl Partition {
     }
 
     fn on_lane(&mut self, event: &LaneEvent) {
+        let stands_still = matches!(event, LaneEvent::Advanced(cursor) if self.cursor == Some(*cursor));
+        self.is_held = matches!(event, LaneEvent::Held) || (self.is_held && stands_still);
         match *event {
             LaneEvent::Advanced(cursor) => {
                 self.custody.note_progress();
                 (self.cursor, self.fault, self.failures, self.is_tried) = (Some(cursor), None, 0, true);
             }
+            LaneEvent::Held => {}
             LaneEvent::Continues(cursor) => self.cursor = cursor,
             LaneEvent::Reached(gap) => self.memory.gap = gap,
             LaneEvent::MetEpoch(epoch) => self.seen_epoch = Some(epoch),
@@ -310,7 +317,7 @@ impl Partition {
             Some(_) => RETRY_STOPPED,
         };
         self.owner = if self.is_replayed { Owner::Replay } else { Owner::Survey };
-        self.due = now + pause;
+        (self.due, self.is_held) = (now + pause, false);
         self.failures = self.failures.saturating_add(fault.is_some().into());
         self.is_tried |= fault.is_some();
         self.fault = fault;

@@ -6,7 +6,7 @@ mod source;
 mod target;
 
 pub(super) use source::shows_whole_transactions;
-pub(super) use target::{Transactions, init, send};
+pub(super) use target::{Transactions, init, pass_hidden, send};
 
 use super::{
     aborts,
@@ -63,7 +63,7 @@ pub(super) async fn run(
             return Ok(None);
         }
         why = Fault::transient("the target was too slow; raise failover.catch_up");
-        let has_records = !found.tails.is_empty();
+        let has_records = found.tails.iter().any(|tail| tail.unstable.open().next().is_some());
         match Box::pin(replay(link, &mut brokers, found, (producers.term, end))).await {
             Err(why) if why.is_lasting() && !has_records => {
                 tracing::warn!("the switch aborts open transactions without records: {why}");
@@ -92,11 +92,11 @@ pub(super) async fn confirm_commits(link: &Link, Producers { commits, ids, .. }:
 async fn replay(
     link: &Arc<Link>,
     source: &mut Brokers,
-    found: Found,
+    mut found: Found,
     (term, end): (u32, Now),
 ) -> Result<Replayed, Fault> {
     let mut tails = ReplayedTails::new();
-    for Tail { log: (topic, index), numbers, .. } in found.tails.iter() {
+    for Tail { log: (topic, index), numbers, .. } in &found.tails {
         tails.entry(topic.clone()).or_default().insert(*index, numbers.clone());
     }
     let others_caught_up =
@@ -118,9 +118,14 @@ async fn replay(
     let (registered, ()) =
         tokio::join!(target::register(link, &mut target, &found), replayed.take_partitions());
     replayed.replay.transactions = registered?;
-    replayed.store().await?;
+    replayed.store(replayed.hiding_tails()).await?;
     let transactions = &replayed.replay.transactions;
     target::begin(link, &mut target, &found, transactions).await?;
+    let cursors = found.tails.iter_mut().map(|tail| (&tail.log, &mut tail.cursor));
+    let moved = Box::pin(target::pass_hidden(link, &mut target, cursors.collect())).await?;
+    if !moved.is_empty() {
+        replayed.store(moved).await?;
+    }
     target::write(link, &found.tails, transactions).await?;
     let offsets = transactions
         .iter()
@@ -179,16 +184,9 @@ impl Replayed {
         }
     }
 
-    /// From here on, whoever finds the target as a standby aborts its transactions and hides its tails.
-    async fn store(&self) -> Result<(), Fault> {
+    fn hiding_tails(&self) -> Vec<Change> {
         let Replay { from, to, .. } = self.replay;
-        if !serde_json::to_vec(&self.replay).is_ok_and(|text| text.len() <= REPLAY_BYTES) {
-            return Err(Fault::lasting(format!(
-                "the list of their partitions exceeds {} KiB",
-                REPLAY_BYTES >> 10
-            )));
-        }
-        let changes = Vec::from_iter(self.tails().filter_map(|(log, first)| {
+        Vec::from_iter(self.tails().filter_map(|(log, first)| {
             let before = self.link.log(&log);
             let places = before.places(to).filter(|places| places.stage() == Stage::Following)?.clone();
             let places = places.with_void_tail(first);
@@ -200,14 +198,33 @@ impl Replayed {
                 after: Some(places),
                 repeat: None,
             })
-        }));
-        let (reply, stored) = oneshot::channel();
-        (self.link.around.ask)(Request::Replay(self.replay.clone(), changes, reply));
-        match stored.await.is_ok() && self.is_intact() {
+        }))
+    }
+
+    /// From here on, whoever finds the target as a standby aborts its transactions and hides its tails.
+    async fn store(&self, changes: Vec<Change>) -> Result<(), Fault> {
+        if !serde_json::to_vec(&self.replay).is_ok_and(|text| text.len() <= REPLAY_BYTES) {
+            return Err(Fault::lasting(format!(
+                "the list of their partitions exceeds {} KiB",
+                REPLAY_BYTES >> 10
+            )));
+        }
+        match store(&self.link, &self.replay, changes).await && self.is_intact() {
             true => Ok(()),
             false => Err(Fault::transient("their logs have changed meanwhile")),
         }
     }
+}
+
+/// Stores a replay as begun. Returns whether each log has its changed place then.
+pub(super) async fn store(link: &Link, replay: &Replay, changes: Vec<Change>) -> bool {
+    let shift = |places: Option<&Places>| places.and_then(Places::shift);
+    let wanted =
+        Vec::from_iter(changes.iter().map(|change| (change.log.clone(), shift(change.after.as_ref()))));
+    let (reply, stored) = oneshot::channel();
+    (link.around.ask)(Request::Replay(replay.clone(), changes, reply));
+    stored.await.is_ok()
+        && wanted.iter().all(|(log, wanted)| shift(link.log(log).places(replay.to)) == *wanted)
 }
 
 impl Drop for Replayed {

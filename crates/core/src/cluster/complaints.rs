@@ -1,10 +1,12 @@
 //! The partitions that clients have wanted in vain. Sessions add them on their error paths, and the control plane takes them every second.
 
+use super::topology::Partition;
 use crate::{
     TopicPartition,
     limits::COMPLAINTS,
     support::error::{
-        KAFKA_STORAGE_ERROR, NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS_AFTER_APPEND, REQUEST_TIMED_OUT,
+        BROKER_NOT_AVAILABLE, KAFKA_STORAGE_ERROR, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS,
+        NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, POLICY_VIOLATION, REQUEST_TIMED_OUT,
     },
 };
 use std::{
@@ -36,13 +38,16 @@ pub struct Complaints(Mutex<BTreeMap<TopicPartition, Complaint>>);
 
 impl Complaint {
     /// That of a broker's error for a batch. Sizes, rights, formats and sequence numbers are the client's own matter.
+    /// Apache Kafka never answers `BROKER_NOT_AVAILABLE` or `POLICY_VIOLATION`. Other brokers do while they take no writes at all.
     pub fn of_produce(code: i16) -> Option<Self> {
-        use crate::support::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
         match code {
             NOT_ENOUGH_REPLICAS | NOT_ENOUGH_REPLICAS_AFTER_APPEND => Some(Self::Replicas),
-            LEADER_NOT_AVAILABLE | NOT_LEADER_OR_FOLLOWER | REQUEST_TIMED_OUT | KAFKA_STORAGE_ERROR => {
-                Some(Self::Failed)
-            }
+            LEADER_NOT_AVAILABLE
+            | NOT_LEADER_OR_FOLLOWER
+            | REQUEST_TIMED_OUT
+            | KAFKA_STORAGE_ERROR
+            | BROKER_NOT_AVAILABLE
+            | POLICY_VIOLATION => Some(Self::Failed),
             _ => None,
         }
     }
@@ -66,6 +71,13 @@ impl Complaints {
 /// Whether the leaders of a topic are coordinators.
 pub fn is_coordinator_log(topic: &str) -> bool {
     [GROUP_LOG, TRANSACTION_LOG].contains(&topic)
+}
+
+/// The partition that is at fault if a cluster names no coordinator for a key. It has no leader, and not every broker has Kafka's hash.
+pub fn lacking_coordinator(key: &str, partitions: &[Partition]) -> Option<i32> {
+    let hashed = coordinator_partition(key, partitions.len());
+    let mut leaderless = (0..).zip(partitions).filter(|(_, of)| of.leader < 0).map(|(index, _)| index);
+    leaderless.clone().find(|index| Some(*index) == hashed).or_else(|| leaderless.next()).or(hashed)
 }
 
 /// The partition of such a topic that has a key: `Utils.abs(key.hashCode()) % count` in Kafka.

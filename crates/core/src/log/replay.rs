@@ -95,6 +95,13 @@ impl Log {
         (is_replayed && number >= numbers.start).then_some(number)
     }
 
+    /// The first offset of the active cluster that has a number, from this one on. A replayed transaction can begin at a hidden offset.
+    pub fn shown_from(&self, offset: i64) -> i64 {
+        let active = self.open().cluster;
+        let later = self.spans().iter().rev().take_while(|span| span.cluster == active && span.end > offset);
+        later.last().map_or(offset, |span| span.real.max(offset))
+    }
+
     /// Whether the offsets of the active cluster have adjacent numbers from this last stable offset on.
     pub fn is_unbroken_from(&self, stable: i64) -> bool {
         let open = self.open();
@@ -104,6 +111,7 @@ impl Log {
     /// The number of a last stable offset before the open span, where a replayed transaction begins.
     pub(crate) fn replayed_stable(&self, offset: i64) -> Option<i64> {
         let [.., last, open] = self.spans() else { return None };
+        let offset = self.shown_from(offset);
         ((last.cluster, last.end) == (open.cluster, open.real) && (last.real..last.end).contains(&offset))
             .then(|| last.number(offset))
     }

@@ -7,8 +7,8 @@ use super::{
 use crate::{
     Now,
     cluster::{
-        complaints::{Complaint, GROUP_LOG, TRANSACTION_LOG, coordinator_partition},
-        topology::{CoordinatorKind, Observation, TopologyCell},
+        complaints::{Complaint, GROUP_LOG, TRANSACTION_LOG, coordinator_partition, lacking_coordinator},
+        topology::{CoordinatorKind, Observation, Partition, TopologyCell},
     },
     limits::UNANSWERED,
     support::error::COORDINATOR_NOT_AVAILABLE,
@@ -131,7 +131,7 @@ impl Session {
             .map(|entry| (entry.str("Key"), entry))
             .chain(key.map(|key| (key, &answer)));
         for (key, _) in each.filter(|(_, entry)| entry.i16("ErrorCode") == COORDINATOR_NOT_AVAILABLE) {
-            self.complain_of_coordinator(cell, (kind, key), Complaint::Failed);
+            self.complain_of_log(cell, kind, Complaint::Failed, |all| lacking_coordinator(key, all));
         }
     }
 
@@ -141,11 +141,21 @@ impl Session {
         (kind, key): (CoordinatorKind, &str),
         complaint: Complaint,
     ) {
+        self.complain_of_log(cell, kind, complaint, |all| coordinator_partition(key, all.len()));
+    }
+
+    /// Complains of one partition of the topic whose leaders are such coordinators.
+    fn complain_of_log(
+        &self,
+        cell: &TopologyCell,
+        kind: CoordinatorKind,
+        complaint: Complaint,
+        choose: impl FnOnce(&[Partition]) -> Option<i32>,
+    ) {
         let topology = cell.load();
         let log =
             topology.topics.get(if kind == CoordinatorKind::Group { GROUP_LOG } else { TRANSACTION_LOG });
-        let partition =
-            log.and_then(|log| Some((log.name.clone(), coordinator_partition(key, log.partitions.len())?)));
+        let partition = log.and_then(|log| Some((log.name.clone(), choose(&log.partitions)?)));
         cell.complaints.add(partition.filter(|_| self.is_application()), complaint);
     }
 

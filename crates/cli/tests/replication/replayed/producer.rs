@@ -19,8 +19,8 @@ impl Producer {
         Self { name, version, stamp: client.producer(Some(name)), sequences: BTreeMap::new() }
     }
 
-    /// Writes one record, and returns its offset.
-    pub(super) fn send(&mut self, client: &Client, to: Partition<'static>, word: &str) -> i64 {
+    /// Version 1 of the protocol adds a partition before its first record.
+    pub(super) fn add(&self, client: &Client, to: Partition<'_>) {
         if self.version == 1 {
             let topic = Struct::new().with("Name", to.0).with("Partitions", vec![Value::from(to.1)]);
             let request = Struct::new()
@@ -30,6 +30,11 @@ impl Producer {
                 .with("V3AndBelowTopics", vec![topic]);
             client.call(ADD_PARTITIONS, &request);
         }
+    }
+
+    /// Writes one record, and returns its offset.
+    pub(super) fn send(&mut self, client: &Client, to: Partition<'static>, word: &str) -> i64 {
+        self.add(client, to);
         let sequence = self.sequences.entry(to).or_default();
         let mut batch = batch(word, Stamp { sequence: *sequence, ..self.stamp }).to_vec();
         restamp(&mut batch, 0, TRANSACTIONAL);

@@ -4,7 +4,7 @@ use super::{Admin, TOPICS, groups::Commits, numbers, strings};
 use crate::kafka::CallError;
 use pointsman_core::{
     TopicPartition,
-    cluster::Landmark,
+    cluster::{Landmark, complaints::TRANSACTION_LOG},
     observe::status::InterruptedTransaction,
     support::error::{
         CONCURRENT_TRANSACTIONS, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
@@ -13,18 +13,22 @@ use pointsman_core::{
     },
 };
 use pointsman_wire::{ApiKey, Struct, Value};
-use std::{collections::BTreeMap, slice::from_ref, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    slice::from_ref,
+    sync::Arc,
+};
 
 /// The states of a transaction that is open, or whose markers are being written.
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
 const OFFSETS: &str = "__consumer_offsets";
 
-/// The producers that have written to a partition in a transaction, as far as its leader remembers.
+/// The producers that have written to a partition, as far as its leader remembers. Not every broker says which are transactional.
 pub(crate) struct Writers {
     pub(crate) ids: Vec<i64>,
-    /// The offset at which the first open transaction begins.
-    pub(crate) first_open: Option<i64>,
+    /// The offsets at which open transactions begin.
+    pub(crate) beginnings: BTreeSet<i64>,
 }
 
 /// An open transaction, as its coordinator describes it.
@@ -182,15 +186,24 @@ impl Admin<'_> {
         Ok(same.cloned())
     }
 
-    /// Whether [`Ongoing`] shows group offsets. A coordinator leaves out the topics that the user may not describe.
+    /// Whether [`Ongoing`] shows group offsets, and its start time tells transactions apart.
+    ///
+    /// Only a coordinator with Kafka's transaction log is known to list them, because it writes its markers from that list. It leaves out
+    /// the topics that the user may not describe.
     pub(crate) async fn describes_whole_transactions(&mut self) -> Result<bool, CallError> {
         if !self.lists_transactions() {
             return Ok(false);
         }
-        let topics = vec![Struct::new().with("Name", OFFSETS)];
+        let topics = Vec::from([OFFSETS, TRANSACTION_LOG].map(|name| Struct::new().with("Name", name)));
         let request = Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false);
         let answer = self.send(ApiKey::METADATA, 4..=9, request).await?;
-        Ok(answer.structs("Topics").all(|topic| topic.i16("ErrorCode") != TOPIC_AUTHORIZATION_FAILED))
+        let code = |name| {
+            answer
+                .structs("Topics")
+                .find(|topic| topic.str("Name") == name)
+                .map(|topic| topic.i16("ErrorCode"))
+        };
+        Ok(code(TRANSACTION_LOG) == Some(0) && code(OFFSETS) != Some(TOPIC_AUTHORIZATION_FAILED))
     }
 
     /// Fences the producer of a transactional id. Returns the id and epoch of its successor.
@@ -335,7 +348,7 @@ impl Admin<'_> {
     }
 
     /// For those of these logs that have any.
-    pub(crate) async fn transactional_writers(
+    pub(crate) async fn writers(
         &mut self,
         logs: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, Writers>, CallError> {
@@ -345,13 +358,10 @@ impl Admin<'_> {
         let request = Struct::new().with("Topics", by_topic(logs, "PartitionIndexes"));
         let mut found =
             TOPICS.read(&self.call(ApiKey::DESCRIBE_PRODUCERS, 0..=0, request).await?, |partition| {
-                let open = |of: &Struct| Some(of.int("CurrentTxnStartOffset")).filter(|offset| *offset >= 0);
-                let writers = partition
-                    .structs("ActiveProducers")
-                    .filter(|of| open(of).is_some() || of.int("CoordinatorEpoch") >= 0);
+                let all = |field| partition.structs("ActiveProducers").map(move |of| of.int(field));
                 Writers {
-                    ids: writers.map(|of| of.int("ProducerId")).collect(),
-                    first_open: partition.structs("ActiveProducers").filter_map(open).min(),
+                    ids: all("ProducerId").collect(),
+                    beginnings: all("CurrentTxnStartOffset").filter(|offset| *offset >= 0).collect(),
                 }
             });
         found.retain(|_, of| !of.ids.is_empty());
@@ -400,10 +410,16 @@ impl Admin<'_> {
         let answer =
             self.call(ApiKey::DESCRIBE_PRODUCERS, 0..=0, Struct::new().with("Topics", topics)).await?;
         let partitions = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
-        let found = partitions.flat_map(|partition| partition.structs("ActiveProducers")).find(|of| {
+        let all = Vec::from_iter(partitions.flat_map(|partition| partition.structs("ActiveProducers")));
+        let found = all.iter().find(|of| {
             of.int("CurrentTxnStartOffset") >= 0 || (!only_open && of.int("CoordinatorEpoch") >= 0)
         });
-        Ok(found.map(|of| of.int("ProducerId")))
+        if found.is_some() || only_open || all.is_empty() || !self.lists_transactions() {
+            return Ok(found.map(|of| of.int("ProducerId")));
+        }
+        // Not every broker remembers the coordinator of an ended transaction.
+        let ids = Vec::from_iter(all.iter().map(|of| of.int("ProducerId")));
+        Ok(self.committing(&ids).await?.into_keys().next())
     }
 
     /// The id, the epoch and the last sequence of each producer. Logs with an error or too many producers are left out.
@@ -411,7 +427,7 @@ impl Admin<'_> {
         &mut self,
         logs: &[TopicPartition],
         most: usize,
-    ) -> Result<BTreeMap<TopicPartition, std::collections::BTreeSet<(i64, i16, i32)>>, CallError> {
+    ) -> Result<BTreeMap<TopicPartition, BTreeSet<(i64, i16, i32)>>, CallError> {
         if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
             return Ok(BTreeMap::new());
         }
@@ -420,8 +436,7 @@ impl Admin<'_> {
             let state = |of: &Struct| (of.int("ProducerId"), of.i16("ProducerEpoch"), of.i32("LastSequence"));
             // The marker of a transaction that has timed out resets the sequence.
             let all = partition.structs("ActiveProducers").map(state).filter(|(.., sequence)| *sequence >= 0);
-            Some(std::collections::BTreeSet::from_iter(all))
-                .filter(|all| all.len() <= most && partition.i16("ErrorCode") == 0)
+            Some(BTreeSet::from_iter(all)).filter(|all| all.len() <= most && partition.i16("ErrorCode") == 0)
         });
         Ok(found.into_iter().filter_map(|(log, all)| Some((log, all?))).collect())
     }

@@ -12,6 +12,7 @@ pub(crate) mod asker;
 mod brokers;
 mod coordinators;
 mod fault;
+mod hidden;
 mod reads;
 mod side;
 #[cfg(test)]

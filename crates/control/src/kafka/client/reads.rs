@@ -108,7 +108,7 @@ impl Brokers {
         Ok(())
     }
 
-    /// Reads one partition without waiting. It returns at least one batch, if there is any.
+    /// Reads one partition without waiting. It returns at least one batch, if there is any, or else a stand-in for hidden offsets.
     pub(crate) async fn read(
         &mut self,
         log: &TopicPartition,
@@ -120,9 +120,12 @@ impl Brokers {
         let (wanted, bytes) =
             ([(log.clone(), offset)], i32::try_from(bytes.min(COPY_PARTITION_BYTES)).unwrap_or(0));
         let answer = side.ask(admin.fetch(&wanted, [bytes; 2], only_committed)).await?.remove(log);
-        answer
-            .ok_or_else(|| side.fault(Cause::Throttled).at(log))?
-            .map(Fetched::from)
-            .map_err(|error| side.fault(&error).at(log))
+        let answer = answer.ok_or_else(|| side.fault(Cause::Throttled).at(log))?;
+        let mut fetched = Fetched::from(answer.map_err(|error| side.fault(&error).at(log))?);
+        let readable = offset..if only_committed { fetched.stable } else { fetched.end };
+        if fetched.records.is_empty() && !readable.is_empty() {
+            fetched.records = Box::pin(self.pass_hidden(log, readable)).await?;
+        }
+        Ok(fetched)
     }
 }

@@ -41,6 +41,21 @@ pub(super) fn start(link: &Arc<Link>) {
     }
 }
 
+/// What the journal has of a log.
+pub(super) struct Kept {
+    pub(super) numbers: Range<i64>,
+    /// The first of them in an open transaction.
+    pub(super) stable: i64,
+}
+
+impl Kept {
+    /// Whether a copy that ends at this number lacks only what it cannot take yet. A transaction may hold it back at a hidden offset,
+    /// before its first record.
+    pub(super) fn follows(&self, partition: &super::partition::Partition, copied: i64) -> bool {
+        self.stable <= copied || (partition.is_held && self.numbers.contains(&copied))
+    }
+}
+
 impl Link {
     pub(super) fn has_journal(&self) -> bool {
         self.has_manifests || self.synchronous.as_ref().is_some_and(|(first, _)| first.has_journal())
@@ -83,11 +98,13 @@ impl Link {
             || !self.commits_after(0).0.is_empty()
     }
 
-    /// The numbers that it has of each log from the first open transaction on.
-    pub(super) fn unstable_in_journal(&self) -> BTreeMap<TopicPartition, Range<i64>> {
+    /// What it has of each log.
+    pub(super) fn unstable_in_journal(&self) -> BTreeMap<TopicPartition, Kept> {
         self.journal.read(|journal| {
             let current = journal.tails.iter().filter(|(log, tail)| tail.is_of(self.log(log).open()));
-            current.map(|(log, tail)| (log.clone(), tail.stable()..tail.numbers().end)).collect()
+            current
+                .map(|(log, tail)| (log.clone(), Kept { numbers: tail.numbers(), stable: tail.stable() }))
+                .collect()
         })
     }
 

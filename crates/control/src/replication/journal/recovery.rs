@@ -11,7 +11,7 @@ use crate::{
     kafka::Brokers,
     replication::{
         Producers,
-        link::{Around, Fault, Link, RETRY, Request, Side},
+        link::{Around, Fault, Link, RETRY, Side},
     },
 };
 use pointsman_core::{
@@ -21,7 +21,6 @@ use pointsman_core::{
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
-    sync::oneshot,
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -134,7 +133,8 @@ async fn attempt(
     }
     let wanted = transactions::choose(link, &journal, producers, &mut aborted);
     let mut resumed = Box::pin(transactions::register(link, wanted, &mut aborted)).await?;
-    let (mut rests, changes) = Box::pin(records::find(link, &journal)).await?;
+    let joined = BTreeSet::from_iter(resumed.iter().flat_map(transactions::Resumed::partitions));
+    let (mut rests, changes) = Box::pin(records::find(link, &journal, &joined)).await?;
     resumed.retain_mut(|known| {
         known
             .take_bases(link, (&journal, &rests))
@@ -148,11 +148,9 @@ async fn attempt(
             .unstable
             .abort(|producer| resumed.iter().all(|known| known.stored.source.producer != producer));
         let numbers = rest.tail.numbers();
-        if let Some(decided) = journal.decided(log).filter(|_| link.has_manifests || doubtful.contains(log)) {
-            undecided
-                .entry(topic.clone())
-                .or_default()
-                .insert(*index, decided.max(numbers.start)..numbers.end);
+        if link.has_manifests || doubtful.contains(log) {
+            let decided = journal.decided(log).unwrap_or(0).clamp(numbers.start, numbers.end);
+            undecided.entry(topic.clone()).or_default().insert(*index, decided..numbers.end);
         }
         tails.entry(topic.clone()).or_default().insert(*index, numbers);
     }
@@ -167,15 +165,12 @@ async fn attempt(
         transactions,
     };
     if !rests.is_empty() || !resumed.is_empty() {
-        let (reply, stored) = oneshot::channel();
-        (link.around.ask)(Request::Replay(replay.clone(), changes, reply));
-        if stored.await.is_err() || !records::are_hidden(link, &rests) {
-            return Err(Fault::transient("the logs have changed meanwhile"));
-        }
+        records::hide(link, &replay, &rests, changes).await?;
     }
     let continued =
         resumed.iter().filter(|known| known.is_open()).map(|known| known.stored.name.clone()).collect();
     Box::pin(transactions::begin(link, &resumed)).await?;
+    Box::pin(records::pass_hidden(link, &replay, &mut rests)).await?;
     Box::pin(records::write(link, &journal, rests, &replay)).await?;
     Box::pin(transactions::write_owed(link, &journal)).await?;
     Box::pin(transactions::write_pending(link, &resumed, refused)).await?;

@@ -9,7 +9,10 @@ use crate::{
 use pointsman_core::{
     TopicPartition,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES},
-    log::{copy::Fetched, journal::Tail},
+    log::{
+        copy::{Fetched, STAND_IN_EPOCH},
+        journal::Tail,
+    },
     support::error::OFFSET_OUT_OF_RANGE,
 };
 use std::{
@@ -57,10 +60,7 @@ impl Source {
         let bytes = bytes.map(|bytes| i32::try_from(bytes).unwrap_or(i32::MAX));
         let deadline = self.link.timeout() / 2;
         let mut fetches = self.brokers.fan_out(wanted, |mut brokers, node, wanted| async move {
-            let fetch = async {
-                let (side, mut admin) = brokers.admin(node).await?;
-                side.ask(admin.fetch(&wanted, bytes, false)).await
-            };
+            let fetch = Box::pin(brokers.fetch_to_ends(node, &wanted, bytes));
             let answers = timeout(deadline, fetch).await.ok().and_then(Result::ok);
             if answers.is_none() {
                 brokers.close();
@@ -69,7 +69,7 @@ impl Source {
         });
         while let Some(ended) = fetches.next().await {
             let Ok(Some(answers)) = ended else { continue };
-            found.extend(answers.into_iter().map(|(log, answer)| (log, answer.map(Fetched::from))));
+            found.extend(answers);
         }
         found
     }
@@ -82,7 +82,10 @@ impl Source {
         }
         match self.fetch(vec![(log.clone(), tail.offsets.end - 1)], true).await.remove(log)? {
             Ok(fetched) => {
-                Some(Some(fetched.batches().ok()?.first()?.header.partition_leader_epoch) == tail.last_epoch)
+                let first = fetched.batches().ok()?.first()?.header;
+                let is_hidden = first.base_offset >= tail.offsets.end;
+                let is_still_hidden = is_hidden && tail.last_epoch == Some(STAND_IN_EPOCH);
+                Some(is_still_hidden || Some(first.partition_leader_epoch) == tail.last_epoch)
             }
             Err(error) => matches!(error, CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }).then_some(false),
         }

@@ -270,6 +270,7 @@ impl Writer {
             let spans = link.log(&log);
             if let (Ok(Fetched { stable, .. }), Some(ids), Some(epoch)) =
                 (answer, link.topic_ids(&log.0), epochs.get(&log))
+                && let stable = spans.shown_from(stable)
                 && let Some(first) =
                     if link.has_manifests { self.first_offset(&log, stable) } else { Some(stable) }
                 && spans.is_unbroken_from(first)

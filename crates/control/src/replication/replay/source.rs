@@ -10,7 +10,7 @@ use crate::{
 use pointsman_core::{
     TopicPartition,
     log::{
-        copy::{Cursor, Unstable},
+        copy::{Cursor, FetchedBatch, Unstable},
         journal::{GroupOffsets, Producer},
     },
     producers::holders::OpenTransaction,
@@ -21,14 +21,15 @@ use std::{
     sync::Arc,
 };
 
-/// The transactions that can be replayed, and the partitions in which they have records.
+/// The transactions that can be replayed, and their partitions.
 pub(super) struct Found {
     pub(super) transactions: Vec<(OpenTransaction, Ongoing)>,
-    pub(super) tails: Arc<[Tail]>,
+    pub(super) tails: Vec<Tail>,
     pub(super) offsets: BTreeMap<Producer, GroupOffsets>,
 }
 
-/// A log from its last stable offset to its end.
+/// A log from its last stable offset to its end. An empty one counts too, because the target may take offsets there.
+#[derive(Clone)]
 pub(super) struct Tail {
     pub(super) log: TopicPartition,
     pub(super) offsets: Range<i64>,
@@ -69,7 +70,7 @@ pub(super) async fn find(
     logs.iter().for_each(|log| link.take_over(log));
     let copies = logs.into_iter().map(|log| empty_tail(link, log)).collect::<Result<Vec<_>, _>>()?;
     for mut tail in copies {
-        read(source, &mut tail).await?;
+        read(link, source, &mut tail).await?;
         let is_known = |producer| {
             transactions.iter().any(|(open, ongoing)| {
                 open.alias.producer == producer && ongoing.partitions.contains(&tail.log)
@@ -78,9 +79,9 @@ pub(super) async fn find(
         if let Some(((id, _), _)) = tail.unstable.open().find(|(producer, _)| !is_known(*producer)) {
             return Err(waiting(&tail.log, &format!("has one of producer {id}, which cannot be replayed")));
         }
-        tails.extend((!tail.offsets.is_empty()).then_some(tail));
+        tails.push(tail);
     }
-    Ok(Found { transactions, tails: tails.into(), offsets })
+    Ok(Found { transactions, tails, offsets })
 }
 
 /// A request from before the fence can arrive late, and a transaction can time out.
@@ -143,10 +144,12 @@ fn empty_tail(link: &Link, log: TopicPartition) -> Result<Tail, Fault> {
 }
 
 /// Extends an empty tail to the end of its log.
-async fn read(source: &mut Brokers, tail: &mut Tail) -> Result<(), Fault> {
+async fn read(link: &Link, source: &mut Brokers, tail: &mut Tail) -> Result<(), Fault> {
     let Tail { log, offsets, numbers, unstable, .. } = tail;
     let bounds = source.read(log, offsets.start, 1, true).await?;
-    if bounds.stable != offsets.start {
+    let has_stable_batch = bounds.batches()?.iter().any(|batch| !batch.is_stand_in());
+    let is_passed = bounds.batches()?.last().map_or(offsets.start, FetchedBatch::end) >= bounds.stable;
+    if has_stable_batch || !is_passed || link.log(log).shown_from(bounds.stable) < offsets.start {
         return Err(waiting(log, "is not in sync"));
     }
     (offsets.end, numbers.end) = (bounds.end, numbers.start + bounds.end - offsets.start);

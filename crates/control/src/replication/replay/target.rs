@@ -4,12 +4,15 @@ use super::source::{Found, Tail};
 use crate::{
     clock::Clock,
     kafka::{ACKS_MS, Brokers, CallError},
-    replication::link::{Fault, Link, RETRY, denied},
+    replication::link::{Change, Fault, Link, RETRY, denied},
 };
 use pointsman_core::{
     TopicPartition,
     limits::{REPLAY_WINDOW, REPLAY_WRITERS},
-    log::{Alias, ReplayedTransaction, copy::ReplayedBatch},
+    log::{
+        Alias, OPEN, ReplayedTransaction,
+        copy::{Cursor, FetchedBatch, ReplayedBatch},
+    },
     support::error::NOT_ENOUGH_REPLICAS,
 };
 use pointsman_wire::BatchHeader;
@@ -87,16 +90,52 @@ pub(super) async fn begin(
     Ok(())
 }
 
+/// A broker may take hidden offsets for the transactions that have just begun. Moves the cursors behind those, and returns the places
+/// that have to be stored before a tail is written there.
+pub(in crate::replication) async fn pass_hidden(
+    link: &Link,
+    target: &mut Brokers,
+    mut cursors: BTreeMap<&TopicPartition, &mut Cursor>,
+) -> Result<Vec<Change>, Fault> {
+    let (mut found, mut changes) = (BTreeMap::new(), Vec::new());
+    for (node, wanted) in
+        link.target.by_leader(cursors.iter().map(|(log, cursor)| ((*log).clone(), cursor.offset)))
+    {
+        found.append(&mut target.fetch_to_ends(node, &wanted, [1; 2]).await?);
+    }
+    for (log, cursor) in &mut cursors {
+        let fetched = link.target.part(found.remove(*log))?;
+        if fetched.end == cursor.offset {
+            continue;
+        }
+        let (before, first) = (link.log(log), cursor.offset + cursor.shift);
+        let is_hidden = fetched.batches()?.first().is_some_and(FetchedBatch::is_stand_in);
+        let places = before.places(link.target.id).filter(|_| is_hidden);
+        let places = places.ok_or_else(|| link.target.transient("a log has changed meanwhile").at(log))?;
+        let after = places.continued(first, first, &(0..fetched.end)).with_void_tail(first);
+        **cursor = Cursor { offset: fetched.end, run: None, shift: first - fetched.end };
+        changes.push(Change {
+            log: (*log).clone(),
+            clusters: [link.source.id, link.target.id],
+            before,
+            kept: 0..OPEN,
+            after: Some(after),
+            repeat: None,
+        });
+    }
+    Ok(changes)
+}
+
 /// Each writer holds one fetch at a time.
 pub(super) async fn write(
     link: &Arc<Link>,
-    tails: &Arc<[Tail]>,
+    tails: &[Tail],
     registered: &[ReplayedTransaction],
 ) -> Result<(), Fault> {
     let transactions = Arc::new(Transactions::from_iter(
         registered.iter().map(|open| (open.source.producer.0, open.clone())),
     ));
-    let mut writers = JoinSet::new();
+    let (tails, mut writers) = (Arc::<[Tail]>::from(tails), JoinSet::new());
     for first in 0..REPLAY_WRITERS.min(tails.len()) {
         let (link, tails, transactions) = (link.clone(), tails.clone(), transactions.clone());
         writers.spawn(Box::pin(async move {

@@ -5,13 +5,13 @@ use crate::{
     kafka::{Brokers, admin::transactions::Ongoing},
     replication::{
         journal::topic::{INDEX, Partition},
-        link::{Fault, RETRY},
+        link::{Fault, Link, RETRY},
         replay::shows_whole_transactions,
     },
 };
 use pointsman_core::{
     TopicPartition,
-    log::journal::{Entry, Event, Journal, Note, Producer},
+    log::journal::{Entry, Event, Journal, Note, Phase, Producer},
     producers::holders::OpenTransaction,
 };
 use std::{
@@ -49,9 +49,7 @@ pub(super) async fn join(standby: &Standby) -> Result<(), Fault> {
     let (mut index, slow) = (Partition::new(link, INDEX), |_| link.target.transient("the journal is behind"));
     timeout(standby.timeout(), begin(standby, &mut index)).await.map_err(slow)??;
     let (mut unknown, mut notes) = (link.journal.read(beginnings), Vec::new());
-    let producers = link.around.producers.iter();
-    let all =
-        Vec::from_iter(producers.flat_map(|known| known.commits.holders.resumable(known.ids, link.now())));
+    let all = resumable(link);
     let (is_informed, mut undescribed) =
         (shows_whole_transactions(&mut source).await?, ongoing(&mut source).await?);
     for ((name, producer), ongoing) in
@@ -63,15 +61,32 @@ pub(super) async fn join(standby: &Standby) -> Result<(), Fault> {
         }
     }
     timeout(standby.timeout(), index.enter(&Entry::Notes(notes))).await.map_err(slow)??;
+    if !undescribed.is_empty() {
+        let (cluster, count) = (&*link.target.cluster.name, undescribed.len());
+        tracing::info!(cluster, count, "a standby waits for the end of open transactions");
+    }
+    let mut first_noted = BTreeMap::new();
     while !undescribed.is_empty() || !link.journal.read(beginnings).is_disjoint(&unknown) {
         if !link.is_awaited() || !link.view().share.leads {
             return Err(Fault::transient("it waits for the end of a transaction"));
         }
         sleep(2 * RETRY).await;
         if !undescribed.is_empty() {
-            let present = ongoing(&mut source).await?;
-            undescribed
-                .retain(|key, then| present.get(key).is_some_and(|now| now.started_ms == then.started_ms));
+            let (present, all) = (ongoing(&mut source).await?, resumable(link));
+            undescribed.retain(|key @ (_, producer), then| {
+                let Some(now) = present.get(key) else { return false };
+                match link.journal.read(|journal| noted(journal, *producer)) {
+                    _ if is_informed => now.started_ms == then.started_ms,
+                    // Its start time may be that of its last change. So only its notes show its end.
+                    Some((phase, began)) => {
+                        phase == Phase::Open && *first_noted.entry(*producer).or_insert(began) == began
+                    }
+                    None => {
+                        now.started_ms == then.started_ms
+                            || all.iter().any(|open| open.alias.producer == *producer)
+                    }
+                }
+            });
         }
     }
     let is_complete = link.journal.read(|journal| journal.is_complete);
@@ -95,6 +110,17 @@ async fn ongoing(source: &mut Brokers) -> Result<BTreeMap<(Arc<str>, Producer), 
         all.extend(side.ask(admin.all_ongoing(&[])).await?);
     }
     Ok(all)
+}
+
+fn resumable(link: &Link) -> Vec<OpenTransaction> {
+    let producers = link.around.producers.iter();
+    producers.flat_map(|known| known.commits.holders.resumable(known.ids, link.now())).collect()
+}
+
+/// The phase of a producer's last transaction with a note, and what tells that from others.
+fn noted(journal: &Journal, producer: Producer) -> Option<(Phase, i64)> {
+    let known = journal.transactions.get(&producer.0).filter(|known| known.producer == producer)?;
+    Some((known.phase, known.began))
 }
 
 fn beginnings(journal: &Journal) -> BTreeSet<(Producer, TopicPartition, i64)> {

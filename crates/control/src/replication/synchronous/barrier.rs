@@ -29,7 +29,7 @@ pub(super) struct Barrier {
 
 struct End {
     need: Need,
-    /// With an open transaction: the number before which all committed ones lie, and its transactional producers.
+    /// With an open transaction: the number before which all committed ones lie, and the producers of its log.
     open: Option<(i64, Vec<i64>)>,
 }
 
@@ -77,7 +77,7 @@ impl Barrier {
     }
 }
 
-/// Each of these topics with each transactional producer that has written to it.
+/// Each of these topics with each producer that has written to it.
 pub(super) async fn writers_of(
     brokers: &mut Brokers,
     topics: &[&Arc<str>],
@@ -91,7 +91,7 @@ pub(super) async fn writers_of(
     let mut found = BTreeSet::new();
     for (node, logs) in led {
         let (side, mut admin) = brokers.admin(node).await?;
-        for ((topic, _), writers) in side.ask(admin.transactional_writers(&logs)).await? {
+        for ((topic, _), writers) in side.ask(admin.writers(&logs)).await? {
             found.extend(writers.ids.into_iter().map(|id| (topic.clone(), id)));
         }
     }
@@ -122,10 +122,10 @@ async fn read_ends(
     let needs = Vec::from_iter(needs.filter(|need| marks.copied(&need.of) < need.number));
     // No open transaction holds back a journal.
     let behind = Vec::from_iter(needs.iter().filter(|_| !link.has_journal()).map(|need| need.of.0.clone()));
-    let (mut writers, mut ends) = (side.ask(admin.transactional_writers(&behind)).await?, Vec::new());
+    let (mut writers, mut ends) = (side.ask(admin.writers(&behind)).await?, Vec::new());
     for need in needs {
         let (log, span) = (&need.of.0, *link.log(&need.of.0).open());
-        let mut open = writers.remove(log).and_then(|of| Some((of.first_open?, of.ids)));
+        let mut open = writers.remove(log).and_then(|of| Some((*of.beginnings.first()?, of.ids)));
         // The barrier may have the offsets of that commit.
         if let Some((first, _)) = open.as_mut().filter(|(_, ids)| ids.len() > 1) {
             *first = last_commit(brokers, log, *first..span.offset(need.number)).await?.unwrap_or(*first);

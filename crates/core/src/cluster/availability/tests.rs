@@ -1,7 +1,10 @@
 //! Which partitions count as unavailable, and as in use.
 
 use super::*;
-use crate::cluster::{complaints::coordinator_partition, topology::Topic};
+use crate::cluster::{
+    complaints::{coordinator_partition, lacking_coordinator},
+    topology::Topic,
+};
 
 /// A cluster with one partition of three replicas.
 #[derive(Default)]
@@ -96,7 +99,19 @@ fn failures_count_until_a_write_succeeds_or_the_leader_changes() {
 #[test]
 fn errors_that_a_client_causes_are_no_complaint() {
     assert_eq!([-1, 0, 2, 3, 10, 29, 45, 87].map(Complaint::of_produce), [None; 8]);
+    assert_eq!([8, 44].map(Complaint::of_produce), [Some(Complaint::Failed); 2]);
     assert_eq!(World::default().pass(60, Some(Complaint::Wanted)), None);
+}
+
+#[test]
+fn a_failed_lookup_blames_a_partition_without_a_leader() {
+    let blamed = |leaderless: &[i32]| {
+        let partition =
+            |index| Partition { leader: if leaderless.contains(&index) { -1 } else { 1 }, epoch: 0 };
+        lacking_coordinator("test", &Vec::from_iter((0..50).map(partition)))
+    };
+
+    assert_eq!([&[][..], &[3, 48], &[3]].map(blamed), [Some(48), Some(48), Some(3)]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 use super::{
     fetched::{BadBatch, Fetched, FetchedBatch},
+    hidden::stand_in,
     pack::Packing,
     run::{Cursor, addressed},
 };
@@ -92,7 +93,7 @@ impl Unstable {
 
     /// Packs the `wanted` offsets of a fetch that has begun at the first of them, and moves the cursor behind them.
     ///
-    /// Ended transactions become copies and fillers. The batches of an open one keep their bounds, so that the target recognises a resent
+    /// Ended transactions become copies and fillers, and hidden offsets fillers. The batches of an open one keep their bounds, so that the target recognises a resent
     /// one. `alias` gives its producer on the target.
     pub fn pack(
         &self,
@@ -111,11 +112,17 @@ impl Unstable {
                 continue;
             };
             let header = &batch.header;
-            let is_whole = end - offsets.start == i64::from(header.records_count);
+            let hidden = offsets.start..header.base_offset;
+            let is_whole = end - hidden.end.max(hidden.start) == i64::from(header.records_count)
+                && self.open.values().all(|first| !hidden.contains(&first.offset));
             let (id, epoch) = alias(header.producer_id)
                 .filter(|_| is_whole)
                 .ok_or_else(|| batch.bad(&"its transaction has a gap, or no producer"))?;
             batch.check()?;
+            if !hidden.is_empty() {
+                let records = stand_in(&hidden, batch.timestamp()).unwrap_or_default();
+                self.pack_ended((records, hidden), (cursor, batch_bytes), &mut packed)?;
+            }
             let mut bytes = batch.bytes.to_vec();
             restamp(&mut bytes, 0, batch.codec()? as i16 | TRANSACTIONAL);
             let bytes =

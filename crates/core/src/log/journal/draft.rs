@@ -79,15 +79,8 @@ impl Draft {
         stable: i64,
         epoch: i32,
     ) {
-        let tail = Tail {
-            ids: ids.map(|id| id.as_u64_pair()),
-            span: (open.cluster, open.first, open.real),
-            born: self.data_end(),
-            offsets: stable..stable,
-            epoch,
-            last_epoch: None,
-            unstable: Default::default(),
-        };
+        let tail =
+            Tail { born: self.data_end(), offsets: stable..stable, epoch, ..Tail::empty(ids, open, 0) };
         self.changed.insert(partition.clone());
         self.tails.insert(partition, tail);
     }

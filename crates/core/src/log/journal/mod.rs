@@ -120,6 +120,20 @@ pub struct Tail {
 }
 
 impl Tail {
+    /// One without records, at a number of the log with this open span.
+    pub fn empty(ids: [Uuid; 2], open: &Span, number: i64) -> Self {
+        let offset = number - (open.first - open.real);
+        Self {
+            ids: ids.map(|id| id.as_u64_pair()),
+            span: (open.cluster, open.first, open.real),
+            born: 0,
+            offsets: offset..offset,
+            epoch: -1,
+            last_epoch: None,
+            unstable: Unstable::default(),
+        }
+    }
+
     /// The identities of its topic on the active cluster and on the standby.
     pub fn ids(&self) -> [Uuid; 2] {
         self.ids.map(|(high, low)| Uuid::from_u64_pair(high, low))

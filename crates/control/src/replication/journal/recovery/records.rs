@@ -1,14 +1,17 @@
 //! Writes what the journal has behind each copy.
 
 use super::{
-    super::topic::{DATA, Partition},
+    super::{
+        pending::exists,
+        topic::{DATA, Partition},
+    },
     in_parallel,
 };
 use crate::{
     kafka::Brokers,
     replication::{
         link::{Change, Fault, Link},
-        replay::{Transactions, send},
+        replay::{self, Transactions, send},
     },
 };
 use bytes::Bytes;
@@ -21,7 +24,11 @@ use pointsman_core::{
         journal::{Journal, Parts, Tail},
     },
 };
-use std::{collections::BTreeMap, mem::take, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
+    sync::Arc,
+};
 
 /// The size of merged batches: the default `batch.size` of producers, which any topic takes.
 const BATCH_BYTES: usize = 16 << 10;
@@ -46,15 +53,24 @@ pub(super) fn is_current(link: &Link, log: &TopicPartition, tail: &Tail) -> bool
 }
 
 /// With the places that hide them until the failover is stored.
-pub(super) async fn find(link: &Link, journal: &Journal) -> Result<(Rests, Vec<Change>), Fault> {
-    let used =
-        journal.tails.iter().filter(|(log, tail)| !tail.offsets.is_empty() && is_current(link, log, tail));
-    let logs = Vec::from_iter(used.map(|(log, _)| log.clone()));
+///
+/// A partition that a transaction has `joined` has one even if it lacks nothing, because a marker or the broker itself may take offsets there.
+pub(super) async fn find(
+    link: &Link,
+    journal: &Journal,
+    joined: &BTreeSet<&TopicPartition>,
+) -> Result<(Rests, Vec<Change>), Fault> {
+    let used = |log: &TopicPartition| {
+        journal.tails.get(log).filter(|tail| !tail.offsets.is_empty() && is_current(link, log, tail))
+    };
+    let with_records = journal.tails.keys().filter(|log| used(log).is_some());
+    let others = joined.iter().copied().filter(|log| used(log).is_none() && exists(link, log));
+    let mut logs = Vec::from_iter(with_records.chain(others).cloned());
+    logs.sort();
     let mut found = Brokers::new(&link.target).offsets(&logs).await;
     let (mut rests, mut changes) = (Rests::new(), Vec::new());
     for log in logs {
         let (offsets, before) = (link.target.part(found.remove(&log).map(Ok))?, link.log(&log));
-        let mut tail = journal.tails[&log].clone();
         let Some(places) =
             before.places(link.target.id).filter(|places| places.is_whole && places.open().is_some())
         else {
@@ -62,9 +78,12 @@ pub(super) async fn find(link: &Link, journal: &Journal) -> Result<(Rests, Vec<C
         };
         let first = places.end(offsets.end).min(places.diverged().unwrap_or(OPEN));
         // No answer has relied on a tail that the copy has not reached.
-        if !matches!(places.stage(), Stage::Following | Stage::Void(_)) || !tail.numbers().contains(&first) {
-            continue;
-        }
+        let mut tail = match used(&log).filter(|tail| tail.numbers().contains(&first)) {
+            _ if !matches!(places.stage(), Stage::Following | Stage::Void(_)) => continue,
+            Some(tail) => tail.clone(),
+            None if joined.contains(&log) => Tail::empty(Default::default(), before.open(), first),
+            None => continue,
+        };
         let cursor = Cursor { offset: offsets.end, run: None, shift: first - offsets.end };
         let after = if places.shift() == Some(cursor.shift) {
             places.clone()
@@ -86,11 +105,26 @@ pub(super) async fn find(link: &Link, journal: &Journal) -> Result<(Rests, Vec<C
     Ok((rests, changes))
 }
 
-pub(super) fn are_hidden(link: &Link, rests: &Rests) -> bool {
-    rests.iter().all(|(log, Rest { tail, cursor, .. })| {
+/// Stores the replay with these places.
+pub(super) async fn hide(
+    link: &Link,
+    replay: &Replay,
+    rests: &Rests,
+    changes: Vec<Change>,
+) -> Result<(), Fault> {
+    let is_hidden = |(log, Rest { tail, cursor, .. }): (&TopicPartition, &Rest)| {
         let stored = link.log(log).places(link.target.id).map(|places| (places.stage(), places.shift()));
         stored == Some((Stage::Void(tail.numbers().start), Some(cursor.shift)))
-    })
+    };
+    let is_stored = replay::store(link, replay, changes).await && rests.iter().all(is_hidden);
+    is_stored.then_some(()).ok_or_else(|| Fault::transient("the logs have changed meanwhile"))
+}
+
+/// See [`replay::pass_hidden`].
+pub(super) async fn pass_hidden(link: &Link, replay: &Replay, rests: &mut Rests) -> Result<(), Fault> {
+    let cursors = rests.iter_mut().map(|(log, rest)| (log, &mut rest.cursor)).collect();
+    let moved = replay::pass_hidden(link, &mut Brokers::new(&link.target), cursors).await?;
+    if moved.is_empty() { Ok(()) } else { hide(link, replay, rests, moved).await }
 }
 
 /// Reads the data once, and holds about [`COPY_FETCH_BYTES`] of them.
@@ -108,7 +142,8 @@ pub(super) async fn write(
     let pack = |rests: &mut Rests, offset, value| {
         let mut bytes = 0;
         for (log, batches) in Parts::decode(value).ok_or_else(damaged)?.0 {
-            if let Some(rest) = rests.get_mut(&log).filter(|rest| rest.tail.born <= offset) {
+            let is_due = |rest: &&mut Rest| rest.tail.born <= offset && !rest.tail.offsets.is_empty();
+            if let Some(rest) = rests.get_mut(&log).filter(is_due) {
                 bytes += rest.pack(link, (replay.term, &log), batches, &transactions)?;
             }
         }

@@ -18,6 +18,7 @@ use crate::{
         replay::init,
     },
 };
+use pointsman_core::TopicPartition;
 use pointsman_core::log::{
     Alias, ReplayStage, ReplayedTransaction, Rule,
     journal::{Journal, Phase, Transaction},
@@ -162,6 +163,11 @@ impl Resumed {
 
     pub(super) fn is_open(&self) -> bool {
         self.known.phase == Phase::Open
+    }
+
+    /// Those that it joins on the standby.
+    pub(super) fn partitions(&self) -> &BTreeSet<TopicPartition> {
+        &self.known.partitions
     }
 
     /// Notes where its sequence numbers begin on the standby. The error says why it cannot go on.

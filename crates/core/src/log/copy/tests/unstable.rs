@@ -22,7 +22,10 @@ fn replayed(source: &Partition, count: usize) -> Partition {
     let (mut unstable, mut target, mut cursor) = (Unstable::default(), Partition::default(), cursor(0));
     source.all().batches().unwrap().iter().for_each(|batch| unstable.note(batch));
     while target.end < source.end {
-        let fetched = Fetched { aborted: Vec::new(), ..source.fetch(target.end, count) };
+        let mut fetched = Fetched { aborted: Vec::new(), ..source.fetch(target.end, count) };
+        if fetched.records.is_empty() {
+            fetched.records = stand_in(&(target.end..source.end), 0).unwrap();
+        }
         let packed = unstable
             .pack((&fetched, target.end..source.end), (&mut cursor, 1 << 20), |id| Some((id + ALIAS, 0)));
         for batch in packed.unwrap() {
@@ -33,12 +36,23 @@ fn replayed(source: &Partition, count: usize) -> Partition {
     target
 }
 
+#[test]
+fn a_gap_that_has_the_first_batch_of_an_open_transaction_is_not_filled() {
+    let (mut source, mut unstable) = (Partition::default(), Unstable::default());
+    (0..2).for_each(|key| drop(source.write(&[Some(key)], Codec::None, Some(7))));
+    source.all().batches().unwrap().iter().for_each(|batch| unstable.note(batch));
+
+    let packed = unstable.pack((&source.fetch(1, 1), 0..2), (&mut cursor(0), 1 << 20), |_| Some((ALIAS, 0)));
+
+    assert!(packed.unwrap_err().to_string().contains("its transaction has a gap"));
+}
+
 proptest! {
     #![proptest_config(seeded())]
 
     #[test]
     fn both_clusters_show_the_same_however_the_open_transactions_end(
-        acts in prop::collection::vec((0..3_i64, 0..5_u8), 1..40),
+        acts in prop::collection::vec((0..3_i64, 0..6_u8), 1..40),
         outcomes: [bool; 3],
         count in 1..12_usize,
     ) {
@@ -47,6 +61,8 @@ proptest! {
             match act {
                 0 => drop(source.write(&[Some(0)], Codec::None, None)),
                 1 | 2 => source.end_transaction(producer, open.remove(&producer).filter(|_| act == 1)),
+                // A hidden offset.
+                5 => source.end += 1,
                 _ => {
                     open.entry(producer).or_insert(source.end);
                     source.write(&[Some(act), Some(9)], Codec::Gzip, Some(producer));
