@@ -31,6 +31,7 @@ mod variety;
 use clap::{Parser, builder::PossibleValuesParser};
 use known::Met;
 use pointsman_core::log::Rule;
+use pointsman_sandbox::Dialect;
 use seed::Manner;
 use std::{
     collections::BTreeMap,
@@ -64,6 +65,9 @@ struct Options {
     /// Play this day, and let the seeds draw only its details.
     #[arg(long, value_name = "NAME", value_parser = PossibleValuesParser::new(cases::all().map(|case| case.name)))]
     case: Option<String>,
+    /// Give the clusters these two dialects in turn, such as kafka,redpanda.
+    #[arg(long, value_name = "A,B", value_parser = dialects)]
+    dialects: Option<[Dialect; 2]>,
     /// Switch off a rule of replication. Some seeds with that kind of replication must then fail.
     #[arg(long, value_name = "RULE", value_parser = Rule::ALL.map(|(name, _)| name))]
     without: Option<String>,
@@ -93,6 +97,7 @@ fn main() -> io::Result<ExitCode> {
     let manner = Manner {
         shown: options.log,
         ignores_permit: options.without_permit,
+        dialects: options.dialects,
         case: cases::all().find(|case| Some(case.name) == options.case.as_deref()),
         reports_all: options.seed.is_some(),
     };
@@ -159,6 +164,11 @@ fn count_failures(seeds: &[u64], status: ExitStatus) -> u8 {
             all
         },
     )
+}
+
+fn dialects(text: &str) -> Result<[Dialect; 2], String> {
+    let (first, second) = text.split_once(',').ok_or("expected two dialects, such as kafka,redpanda")?;
+    Ok([first.parse()?, second.parse()?])
 }
 
 fn range(text: &str) -> Result<Range<u64>, &'static str> {

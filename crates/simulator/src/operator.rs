@@ -339,7 +339,7 @@ async fn create_partitions(address: String, topic: String, count: u16) -> Result
     let topic =
         Struct::new().with("Name", topic).with("Count", i32::from(count)).with("Assignments", Field::Null);
     let request = Struct::new().with("Topics", vec![topic]).with("TimeoutMs", 10_000);
-    let answer = connection.call(CREATE_PARTITIONS, 3, &request).await?;
+    let answer = connection.call_up_to(CREATE_PARTITIONS, 3, &request).await?;
     Ok(answer.structs("Results").next().map_or(-1, |result| result.i16("ErrorCode")))
 }
 

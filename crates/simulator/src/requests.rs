@@ -67,7 +67,10 @@ impl Request {
         let (config, mut refusals) = (client(servers.clone(), client_id), Vec::new());
         for server in &servers {
             let call = async {
-                Connection::open(server, &config).await?.call(self.key.0, self.version, &self.body).await
+                Connection::open(server, &config)
+                    .await?
+                    .call_up_to(self.key.0, self.version, &self.body)
+                    .await
             };
             match error_code(&call.await.map_err(|error| error.to_string())?) {
                 Some(code) => refusals.push(format!("{server} answers API {} with error {code}", self.key.0)),

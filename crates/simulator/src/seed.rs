@@ -10,6 +10,7 @@ use crate::{
 };
 use pointsman_control::clock::Clock;
 use pointsman_core::log::Rule;
+use pointsman_sandbox::Dialect;
 use pointsman_testkit::{
     judge::{Class, Kind},
     rng::Rng,
@@ -28,6 +29,7 @@ pub(crate) struct Manner {
     /// The level of the log that is printed.
     pub(crate) shown: Option<Level>,
     pub(crate) ignores_permit: bool,
+    pub(crate) dialects: Option<[Dialect; 2]>,
     pub(crate) case: Option<&'static Case>,
     /// A seed that passes is reported too.
     pub(crate) reports_all: bool,
@@ -55,15 +57,19 @@ pub(crate) fn run(seeds: &[u64], manner: Manner) -> io::Result<bool> {
     outcome.map_err(|_| io::Error::other("the simulator has panicked"))
 }
 
-fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Manner) -> bool {
+fn simulate(seed: u64, Manner { shown, ignores_permit, dialects, case, reports_all }: Manner) -> bool {
     sys::enter(seed);
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
     let mut rng = Rng::new(seed);
+    let with_dialects = |setup: Setup| Setup { dialects: dialects.unwrap_or(setup.dialects), ..setup };
     let (setup, steps) = match case {
-        Some(case) => case.draw(seed, &mut rng),
+        Some(case) => {
+            let (setup, steps) = case.draw(seed, &mut rng);
+            (with_dialects(setup), steps)
+        }
         None => {
-            let setup = Setup { ignores_permit, ..Setup::draw(seed, &mut rng) };
+            let setup = with_dialects(Setup { ignores_permit, ..Setup::draw(seed, &mut rng) });
             let steps = plan::draw(&setup, &mut rng);
             (setup, steps)
         }
@@ -85,6 +91,8 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, case, reports_all }: Mann
         let flag = off.map_or(flag.to_owned(), |(name, _)| format!("{flag} --without {name}"));
         let case = case.map(|case| format!(" --case {}", case.name)).unwrap_or_default();
         let met = known::option();
+        let case =
+            dialects.map_or(case.clone(), |[first, second]| format!("{case} --dialects {first},{second}"));
         lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag}{case}{met} --log info\n"));
     }
     if reports_all || !has_passed {

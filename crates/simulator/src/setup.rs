@@ -1,6 +1,7 @@
 //! What a seed draws first: the clusters, the configuration of Pointsman, and the traffic.
 
 use crate::{sites::Sites, sys::BALANCER, variety::Variety};
+use pointsman_sandbox::Dialect;
 use pointsman_testkit::{
     partitions::{INSTANCES, MEMBERS},
     rng::Rng,
@@ -52,6 +53,11 @@ const JOURNAL: u64 = 6_000_000;
 const MANIFESTS: u64 = 7_000_000;
 /// Seeds from this one on have three [sites](crate::sites).
 const SITES: u64 = 8_000_000;
+/// Seeds from this one on have a replication between the brokers of any two vendors.
+const VENDORS: u64 = 9_000_000;
+/// What they draw from. Redpanda differs most.
+const DIALECTS: [Dialect; 5] =
+    [Dialect::Kafka, Dialect::Redpanda, Dialect::Redpanda, Dialect::ConfluentCloud, Dialect::Msk];
 /// Lean seeds of each kind have so many different starts.
 const STARTS: u64 = 4 * RICH_EVERY;
 /// The gate plays the seeds before this one. Wider days would take several times as long, so it has cases for those.
@@ -100,6 +106,8 @@ pub(crate) struct Setup {
     pub(crate) strict_first_sequence: bool,
     /// False: brokers have the APIs of Kafka 2.7.
     pub(crate) has_topic_ids: bool,
+    /// The clusters have these in turn.
+    pub(crate) dialects: [Dialect; 2],
     /// The clusters [change](crate::change), and run retention and compaction by their own settings.
     pub(crate) has_world: bool,
     /// Some records are large enough to be streamed.
@@ -144,6 +152,8 @@ impl Setup {
             if seed < WIDENED { usual } else { usual.widened(is_huge, rng) }
         } else if MIXED.contains(&seed) {
             Self::draw(OTHERS[rng.below(OTHERS.len())] + seed / 2 % 100, rng)
+        } else if seed >= VENDORS {
+            Self::draw_vendors(seed - VENDORS, rng)
         } else if seed >= SITES {
             Self::draw_without_peers(REPLICATED, rng).draw_sites(seed)
         } else if seed >= MANIFESTS {
@@ -174,6 +184,19 @@ impl Setup {
             has_transactions: rng.chance(70),
             ..usual.with_peers(has_partitions)
         }
+    }
+
+    /// In turn: the recommended set-up, and lean days with a journal, with manifests, and without long transactions.
+    fn draw_vendors(number: u64, rng: &mut Rng) -> Self {
+        let (dialects, round) = ([(); 2].map(|()| DIALECTS[rng.below(DIALECTS.len())]), number / 4);
+        let lean = 1 + round % (RICH_EVERY - 1);
+        let usual = match number % 4 {
+            0 => Self::draw_recommended(round, rng),
+            1 => Self::draw(JOURNAL + lean, rng),
+            2 => Self::draw(MANIFESTS + lean, rng),
+            _ => Self::draw(SYNCHRONOUS + lean, rng),
+        };
+        Self { dialects, ..usual }
     }
 
     /// Draws a third cluster, more partitions, the keys of `init`, and `without_standby`. Episodes of partitions know none of these.
@@ -315,6 +338,7 @@ impl Setup {
             has_long_transactions: false,
             is_lagging: false,
             has_topic_ids: true,
+            dialects: [Dialect::Kafka; 2],
             has_world: false,
             // A fleet needs peers for them.
             has_transactions: is_replicated && !turns_replication_on && !is_fleet && rng.chance(50),
@@ -340,6 +364,15 @@ impl Setup {
     /// A time of a long day, or its counterpart on a short one.
     pub(crate) fn scaled(&self, time: Duration) -> Duration {
         if self.is_long { time } else { time / SPEED_UP }
+    }
+
+    pub(crate) fn dialect(&self, cluster: &str) -> Dialect {
+        self.dialects[self.clusters().position(|name| name == cluster).unwrap_or(0) % 2]
+    }
+
+    /// Whether clients can use KIP-848 and version 2 of the transaction protocol.
+    pub(crate) fn has_features(&self) -> bool {
+        !self.dialects.iter().any(|dialect| matches!(dialect, Dialect::Redpanda | Dialect::WarpStream))
     }
 
     pub(crate) fn is_fleet(&self) -> bool {
@@ -403,7 +436,8 @@ impl Setup {
     /// Whether Pointsman accepts a migration between the chains.
     pub(crate) fn can_migrate(&self) -> bool {
         let is_possible = self.is_one_log || !self.has_standbys();
-        self.chains.len() > 1 && is_possible
+        // A migration needs topic ids.
+        self.chains.len() > 1 && is_possible && !self.dialects.contains(&Dialect::Redpanda)
     }
 
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {

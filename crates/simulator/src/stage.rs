@@ -266,6 +266,7 @@ fn start_cluster(machine: &mut Machine, setup: &Setup, name: &str) -> Result<Arc
         ports: setup.ports(name),
         strict_first_sequence: setup.strict_first_sequence,
         has_topic_ids: setup.has_topic_ids,
+        dialect: setup.dialect(name),
         initial_rebalance_delay: setup.rebalance_delay,
         // The times of classic members.
         consumer_heartbeat_interval: setup.scaled(Duration::from_secs(3)),

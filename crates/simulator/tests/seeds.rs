@@ -44,6 +44,15 @@ fn the_first_single_episodes_have_no_violation() {
 }
 
 #[test]
+fn transactions_go_on_between_brokers_with_hidden_offsets() {
+    for dialects in ["redpanda,kafka", "kafka,redpanda"] {
+        for first in [6_000_001, 7_000_001] {
+            simulate(&format!("--seeds {first}..{} --dialects {dialects}", first + 3));
+        }
+    }
+}
+
+#[test]
 #[ignore = "needs minutes"]
 fn the_first_seeds_of_each_kind_have_no_violation() {
     for (first, count) in

@@ -234,6 +234,6 @@ impl Client {
                 Connection::open(address, &self.config).await?
             }
         };
-        self.connection.insert(connection).call(key, version, request).await
+        self.connection.insert(connection).call_up_to(key, version, request).await
     }
 }

@@ -7,7 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 impl Applications {
     /// Whether members use ConsumerGroupHeartbeat, which needs topic ids.
     fn has_consumer_protocol(&self) -> bool {
-        self.setup.variety.protocol == GroupProtocol::Consumer && self.setup.has_topic_ids
+        self.setup.variety.protocol == GroupProtocol::Consumer
+            && self.setup.has_topic_ids
+            && self.setup.has_features()
     }
 
     /// The settings of one further member.

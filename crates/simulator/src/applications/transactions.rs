@@ -319,7 +319,7 @@ impl Client {
                 Connection::open(&self.addresses[at], &client(self.addresses.clone(), ID)).await.ok()?;
             self.connections.insert(at, connection);
         }
-        let answer = self.connections[&at].call(key, version, request).await;
+        let answer = self.connections[&at].call_up_to(key, version, request).await;
         tracing::debug!("API {key} of transactions at i{at}: error {:?}", answer.as_ref().map(error_code));
         self.has_abandoned_end |= self.lingers && key == END_TXN.0 && answer.is_err();
         answer.ok()

@@ -134,9 +134,9 @@ impl Client {
                 window.map(|number| self.produce(topic, Stamp { sequence: *number, ..producer }, *number)),
             );
             let connection = self.connect().await;
-            let sent = Vec::from_iter(
-                requests.iter().map_while(|request| connection.submit(PRODUCE.0.0, PRODUCE.1, request).ok()),
-            );
+            let sent = Vec::from_iter(requests.iter().map_while(|request| {
+                connection.submit(PRODUCE.0.0, connection.version(PRODUCE.0.0, PRODUCE.1).ok()?, request).ok()
+            }));
             let mut has_failed = std::mem::take(&mut misses_answers) || sent.is_empty();
             for answer in sent {
                 match answer.get().await.ok().map(|answer| (error_code(&answer), answer)) {
@@ -315,7 +315,7 @@ impl Client {
             let answer = self
                 .connect()
                 .await
-                .call(key.0, version, request)
+                .call_up_to(key.0, version, request)
                 .await
                 .map(|answer| (error_code(&answer), answer));
             tracing::debug!(

@@ -171,7 +171,12 @@ impl Round {
                 let mut times = [loss_at, loss_at, last].map(|span| loss_at - part_of(span, rng));
                 times.sort_unstable();
                 let misses_answers = rng.chance(30) && role != Role::Lasting;
-                clients.push(Actor { role, times, misses_answers, is_version_2: rng.chance(50) });
+                clients.push(Actor {
+                    role,
+                    times,
+                    misses_answers,
+                    is_version_2: rng.chance(50) && setup.has_features(),
+                });
             }
         }
         let trouble_at = part_of(loss_at / 2, rng);
@@ -199,7 +204,7 @@ impl Lag {
         let loss_at = rng.ms(300, 4_000) + setup.latency * 100;
         let producer = |_| Counter {
             longest: loss_at * 2 / [1, 4, TRANSACTIONS][rng.below(3)],
-            is_version_2: rng.chance(50),
+            is_version_2: rng.chance(50) && setup.has_features(),
         };
         Self {
             producers: (0..3).map(producer).collect(),
