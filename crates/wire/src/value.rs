@@ -2,9 +2,14 @@
 //!
 //! A structure is a list of (name of the schema, value) pairs and the tags that the schema does not know. What is
 //! absent is written as the schema's default, so a value built for one version can be written in another.
+//!
+//! What is absent reads as a default too, so a wrong name raises no error at run time. `cargo xtask tidy` finds names that no
+//! message has, and `origin` finds those of another structure while tests run. Only [`Struct::has`] may ask for any name.
 
 mod decode;
 mod encode;
+#[cfg(debug_assertions)]
+mod origin;
 mod pieces;
 
 use bytes::Bytes;
@@ -102,6 +107,9 @@ pub struct Struct {
     fields: Vec<(&'static str, Value)>,
     /// Boxed, because hardly any structure has them and every value would be larger.
     unknown: Option<Box<UnknownTags>>,
+    /// `None`: it was not decoded, or has since been given a field of another structure.
+    #[cfg(debug_assertions)]
+    origin: Option<origin::Origin>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -122,11 +130,16 @@ impl Struct {
     /// A structure without fields.
     #[must_use]
     pub const fn new() -> Self {
-        Self { fields: Vec::new(), unknown: None }
+        Self {
+            fields: Vec::new(),
+            unknown: None,
+            #[cfg(debug_assertions)]
+            origin: None,
+        }
     }
 
     fn with_capacity(fields: usize) -> Self {
-        Self { fields: Vec::with_capacity(fields), unknown: None }
+        Self { fields: Vec::with_capacity(fields), ..Self::new() }
     }
 
     /// The structure with `name` set.
@@ -139,15 +152,20 @@ impl Struct {
     /// Sets `name`, in its place if it is there, else at the end.
     pub fn set(&mut self, name: &'static str, value: impl Into<Value>) {
         let value = value.into();
-        match self.get_mut(name) {
-            Some(old) => *old = value,
+        #[cfg(debug_assertions)]
+        self.origin.take_if(|origin| !origin.has(name));
+        match self.fields.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, old)) => *old = value,
             None => self.fields.push((name, value)),
         }
     }
 
     /// The value; null when absent.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn get(&self, name: &str) -> &Value {
+        #[cfg(debug_assertions)]
+        self.check(name);
         self.entry(name).unwrap_or(&NULL)
     }
 
@@ -158,87 +176,106 @@ impl Struct {
     }
 
     /// The value to change.
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn get_mut(&mut self, name: &str) -> Option<&mut Value> {
+        #[cfg(debug_assertions)]
+        self.check(name);
         self.fields.iter_mut().find(|(known, _)| *known == name).map(|(_, value)| value)
     }
 
     /// Takes the value out.
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn remove(&mut self, name: &str) -> Option<Value> {
+        #[cfg(debug_assertions)]
+        self.check(name);
         let at = self.fields.iter().position(|(known, _)| *known == name)?;
         Some(self.fields.remove(at).1)
     }
 
     /// The integer; 0 when absent.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn int(&self, name: &str) -> i64 {
         self.get(name).as_int().unwrap_or(0)
     }
 
     /// The integer as 32 bits; 0 when absent or too large.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn i32(&self, name: &str) -> i32 {
         i32::try_from(self.int(name)).unwrap_or(0)
     }
 
     /// The integer as 16 bits; 0 when absent or too large.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn i16(&self, name: &str) -> i16 {
         i16::try_from(self.int(name)).unwrap_or(0)
     }
 
     /// The boolean; false when absent.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn bool(&self, name: &str) -> bool {
         matches!(self.get(name), Value::Bool(true))
     }
 
     /// The string; empty when absent or null.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn str(&self, name: &str) -> &str {
         self.opt_str(name).unwrap_or("")
     }
 
     /// The string, if there is one.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn opt_str(&self, name: &str) -> Option<&str> {
         self.get(name).as_str()
     }
 
     /// The bytes, if there are any.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn bytes(&self, name: &str) -> Option<&Bytes> {
         if let Value::Bytes(bytes) = self.get(name) { Some(bytes) } else { None }
     }
 
     /// The UUID; zero when absent.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn uuid(&self, name: &str) -> [u8; 16] {
         if let Value::Uuid(uuid) = self.get(name) { *uuid } else { [0; 16] }
     }
 
     /// The elements; empty when absent or null.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn array(&self, name: &str) -> &[Value] {
         self.get(name).as_array()
     }
 
     /// The elements to change.
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn array_mut(&mut self, name: &str) -> Option<&mut Vec<Value>> {
         if let Value::Array(elements) = self.get_mut(name)? { Some(elements) } else { None }
     }
 
     /// The nested structure, if there is one.
     #[must_use]
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn nested(&self, name: &str) -> Option<&Self> {
         self.get(name).as_struct()
     }
 
     /// The elements that are structures.
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn structs(&self, name: &str) -> impl Iterator<Item = &Self> {
         self.array(name).iter().filter_map(Value::as_struct)
     }
 
     /// The elements that are structures, to change.
+    #[cfg_attr(debug_assertions, track_caller)]
     pub fn structs_mut(&mut self, name: &str) -> impl Iterator<Item = &mut Self> {
         let elements = self.array_mut(name).map_or(&mut [][..], Vec::as_mut_slice);
         elements.iter_mut().filter_map(Value::as_struct_mut)
@@ -268,6 +305,16 @@ impl Struct {
     fn reserve_unknown_tags(&mut self, count: usize) {
         let tags = &mut self.unknown.get_or_insert_default().tags;
         tags.reserve_exact(count.saturating_sub(tags.len()));
+    }
+
+    #[cfg(debug_assertions)]
+    #[track_caller]
+    fn check(&self, name: &str) {
+        if let Some(origin) = self.origin
+            && !self.has(name)
+        {
+            origin.check(name);
+        }
     }
 
     fn entry(&self, name: &str) -> Option<&Value> {

@@ -25,6 +25,8 @@ const IMPURE: [&str; 9] = [
     "TcpListener",
     "UdpSocket",
 ];
+/// It reports to the gate, and release builds lack it.
+const REPORTER: &str = "crates/wire/src/value/origin.rs";
 
 pub(super) fn check(file: &File) -> Faults {
     let mut faults = Faults::new();
@@ -35,7 +37,8 @@ pub(super) fn check(file: &File) -> Faults {
     if lines > MAX_LINES && !file.text.starts_with(GENERATED) {
         faults.push(format!("{}: {lines} lines, at most {MAX_LINES}: split it by its jobs", file.path));
     }
-    let pure = ["crates/core/src/", "crates/wire/src/"].iter().any(|pure| file.path.starts_with(pure));
+    let pure = ["crates/core/src/", "crates/wire/src/"].iter().any(|pure| file.path.starts_with(pure))
+        && file.path != REPORTER;
     let mut tests = is_test_file(&file.path);
     for (number, line) in file.text.lines().enumerate() {
         tests |= line.trim_start().starts_with("#[cfg(test)]");

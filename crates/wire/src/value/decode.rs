@@ -20,7 +20,7 @@ pub type DecodedRequest = (i16, i16, i32, Option<String>, Struct);
 pub fn decode(message: &'static Message, version: i16, body: &Bytes) -> Result<Struct, DecodeError> {
     walk(message, version, body, |_, _| {})?;
     let cursor = Cursor::new(message, version, body.len());
-    Reader { cursor, version, body }.structure(message.fields)
+    Reader { cursor, message, version, body }.structure(None)
 }
 
 /// The request in a frame without its size prefix. A client id that is not UTF-8 is shown with replacements.
@@ -44,6 +44,7 @@ pub fn decode_response(key: i16, version: i16, frame: &Bytes) -> Result<(i32, St
 
 struct Reader<'a> {
     cursor: Cursor,
+    message: &'static Message,
     version: i16,
     body: &'a Bytes,
 }
@@ -54,10 +55,13 @@ impl Reader<'_> {
         self.cursor.next(input)?.ok_or(DecodeError::Truncated { needed: 1, left: 0 })
     }
 
-    /// Everything up to the end of the structure whose start has been passed.
-    fn structure(&mut self, fields: &'static [Field]) -> Result<Struct, DecodeError> {
+    /// Everything up to the end of the structure whose start has been passed. `parent` holds it, unless it is the root.
+    fn structure(&mut self, parent: Option<&'static Field>) -> Result<Struct, DecodeError> {
+        let fields = parent.map_or(self.message.fields, |field| field.ty.fields());
         let here = fields.iter().filter(|field| field.in_sequence(self.version)).count();
         let mut out = Struct::with_capacity(here);
+        #[cfg(debug_assertions)]
+        out.origin.replace(super::origin::Origin::new(self.message, parent));
         let mut tags = 0;
         loop {
             let event = self.next()?;
@@ -93,7 +97,7 @@ impl Reader<'_> {
             }
             Kind::Blob { len: Some(len) } => Ok(Value::Bytes(self.blob(event.at + event.len, len)?)),
             Kind::ArrayStart { count } => self.array(count, ty),
-            _ => Ok(Value::Struct(self.structure(ty.fields())?)),
+            _ => Ok(Value::Struct(self.structure(Some(event.field))?)),
         }
     }
 
