@@ -2,6 +2,7 @@
 //!
 //! Plain cargo is enough for the gate: tests that need more are skipped, listed and counted. `--full` fails for a skip.
 
+mod fields;
 mod lanes;
 mod parts;
 mod plan;
@@ -105,8 +106,9 @@ fn jobs(plan: Plan, report: &mut Report) -> Result<(), String> {
     drop(fs::remove_dir_all(&logs));
     println!("logs: {}", logs.display());
     let (skips, mut lanes) = (logs.join("skipped"), plan.lanes());
+    let unknown_fields = logs.join("unknown-fields");
     for job in lanes.iter_mut().flatten() {
-        job.command.env(SKIP_FILE, &skips);
+        job.command.env(SKIP_FILE, &skips).env(fields::REPORT, &unknown_fields);
         report.times.plan(job.group);
     }
     let mut failed = Vec::new();
@@ -115,6 +117,8 @@ fn jobs(plan: Plan, report: &mut Report) -> Result<(), String> {
         failed.extend(finished.outcome.is_err().then_some(finished.name));
     });
     fs::read_to_string(&skips).unwrap_or_default().lines().for_each(|line| report.skip(line));
+    let source = |path: &str| fs::read_to_string(tidy::root().join(path)).unwrap_or_default();
+    failed.extend(fields::check(&fs::read_to_string(&unknown_fields).unwrap_or_default(), source).err());
     if failed.is_empty() { Ok(()) } else { Err(failed.join(", ")) }
 }
 

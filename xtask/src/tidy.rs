@@ -4,6 +4,7 @@
 
 mod circles;
 mod docs;
+mod fields;
 mod imports;
 mod layers;
 mod layout;
@@ -56,6 +57,7 @@ fn faults(root: &Path, files: &[File]) -> Faults {
         }
     }
     faults.extend(circles::check(files));
+    faults.extend(fields::check(files));
     faults.extend(layers::check(files));
     faults.extend(owners::check(files));
     faults.extend(docs::check(root, files));
