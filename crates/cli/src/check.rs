@@ -231,6 +231,13 @@ fn cluster_lines(name: &str, report: &Report, out: &mut String) -> bool {
     for (node, address, reason) in &report.unreachable {
         let _ = writeln!(out, "    broker {node} advertises {address}, which cannot be reached: {reason}");
     }
+    if let Some(id) = report.oversized_producer_id {
+        let _ = writeln!(
+            out,
+            "    it assigns producer ids of 2^36 or more, such as {id}: idempotent and transactional producers cannot start. \
+             Set `enable.idempotence=false` in producers, or use `mode: passthrough`"
+        );
+    }
     for note in &report.notes {
         let _ = writeln!(out, "    note: {note}");
     }
@@ -240,6 +247,7 @@ fn cluster_lines(name: &str, report: &Report, out: &mut String) -> bool {
     reachable == servers
         && report.unreachable.is_empty()
         && report.denied.is_empty()
+        && report.oversized_producer_id.is_none()
         && (report.topology.is_some() || report.forwarded_tls)
 }
 

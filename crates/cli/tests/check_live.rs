@@ -1,13 +1,14 @@
 //! `pointsman check --live` against clusters of the sandbox.
 
 use crate::support::{BINARY, Scratch, ground};
-use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
+use pointsman_sandbox::{Action, Cluster, ClusterSpec, Injected, client::ClientConfig};
 use pointsman_testkit::kafka::free_ports;
 use std::{
     fs,
     io::{Read, Write},
     net::TcpListener,
     process::Command,
+    sync::Arc,
     thread,
 };
 use tokio::task::block_in_place;
@@ -54,6 +55,24 @@ async fn settings_that_differ_are_listed_and_addresses_that_lead_nowhere_are_a_f
     assert_eq!(code, Some(1), "{printed}");
     let advertised = format!("advertises 127.0.0.1:{dead}, which cannot be reached: connection refused");
     assert!(printed.contains(&advertised), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn producer_ids_that_cannot_be_passed_on_are_a_fault() {
+    let primary = cluster("primary", &[], 2).await;
+    let config = format!(
+        "clusters: {{ a: {{ bootstrap_servers: ['{}'] }} }}\nvirtual_clusters: {{ main: {{ listen: 127.0.0.1:9092, chain: [a] }} }}\n",
+        primary.addresses()[0]
+    );
+    for (id, is_fault) in [((1_i64 << 36) - 1, false), (1 << 36, true), (i64::MAX, true)] {
+        let action = Action::Alter(Arc::new(move |answer| answer.set("ProducerId", id)));
+        primary.inject(Injected { api: 22, broker: None, times: 1, action });
+
+        let (code, printed) = block_in_place(|| check_live(&config));
+
+        let is_named = printed.contains(&format!("it assigns producer ids of 2^36 or more, such as {id}:"));
+        assert_eq!((code, is_named), (Some(is_fault.into()), is_fault), "{printed}");
+    }
 }
 
 fn check_copies(clusters: [&Cluster; 2], exclude: &str) -> (Option<i32>, String) {

@@ -33,6 +33,8 @@ pub mod help;
 pub mod history;
 pub mod judge;
 #[cfg(feature = "drills")]
+pub mod kfake;
+#[cfg(feature = "drills")]
 pub mod matrix;
 #[cfg(feature = "launch")]
 pub mod metrics;

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     /// Each with its program, name, mark and part.
-    const TESTS: [(&str, &str, &str, Part); 14] = [
+    const TESTS: [(&str, &str, &str, Part); 15] = [
         ("cli main", "t::plain", "", Part::Gate),
         ("cli main", "demo::t", "", Part::Gate),
         ("cli main", "t::fleet", "needs etcd", Part::Gate),
@@ -207,6 +207,7 @@ mod tests {
         ("simulator seeds", "t::many", "needs minutes of CPU time", Part::Seeds),
         ("testkit lib", "t::model", "needs minutes", Part::Models),
         ("cli main", "t::kafka", "needs Apache Kafka", Part::Kafka),
+        ("cli main", "t::kfake", "needs kfake", Part::Kafka),
         ("cli main", "matrix::t", "needs Apache Kafka", Part::Clients),
         ("cli main", "t::pages", "needs npm, Chromium and etcd", Part::Console),
         ("cli bench", "t::scale", "needs all cores", Part::Bench),

@@ -59,6 +59,8 @@ pub struct Report {
     pub schemas: Option<Schemas>,
     /// Its groups and transactional ids, as far as Pointsman's user may see them.
     pub coordinated: Names,
+    /// A producer id that it has assigned, if that is too large to be passed on to a client.
+    pub oversized_producer_id: Option<i64>,
     /// Notes for the operator.
     pub notes: Vec<String>,
     /// Principals whose own credentials the cluster refuses, with the error.
@@ -126,6 +128,7 @@ pub async fn ask(cluster: &ClusterConfig, config: &Config) -> Report {
     if role.is_read {
         report.advertised(&dialer).await;
         report.list_coordinated(&dialer).await;
+        report.producer_ids(&dialer).await;
     }
     if role.has_standby {
         report.topic_settings(&dialer).await;
@@ -280,6 +283,16 @@ impl Report {
         for ((node, address), opened) in open_all(all, DEADLINE).await {
             self.unreachable.extend(opened.err().map(|why| (node, address, why.to_string())));
         }
+    }
+
+    /// Asks for a producer id. A refusal says nothing about their size: Kafka refuses until a broker has its first block of ids.
+    async fn producer_ids(&mut self, dialer: &Dialer) {
+        let Some((server, _)) = self.servers.iter().find(|(_, answer)| answer.is_ok()) else { return };
+        let ask = async {
+            let mut connection = Connection::open(dialer, server, DEADLINE).await?;
+            Admin::Broker(&mut connection).oversized_producer_id().await
+        };
+        self.oversized_producer_id = within(DEADLINE, ask).await.ok().flatten();
     }
 
     /// Asks for the settings of all topics except internal ones.

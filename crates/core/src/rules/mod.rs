@@ -26,6 +26,7 @@ pub(crate) mod side;
 mod table;
 pub mod texts;
 pub mod transactions;
+pub(crate) mod unknown_groups;
 
 pub(crate) mod mesh;
 

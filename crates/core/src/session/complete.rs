@@ -76,10 +76,11 @@ impl Session {
         &mut self,
         id: ExchangeId,
         peer: Peer,
-        frame: BytesMut,
+        mut frame: BytesMut,
         now: Now,
         out: &mut Output,
     ) -> Result<(), DecodeError> {
+        self.fill_unknown_groups(id, &mut frame)?;
         self.mark_answer(id, peer, &frame, now);
         self.note_throttle(id, &frame, now);
         if self.has_lost_share(id, peer, &frame)? {

@@ -80,7 +80,10 @@ impl Session {
                     let (answers, until) = (vec![None; calls.len()], deadline(&calls, cx, now));
                     if due > 0 {
                         let Some(exchange) = self.exchange(id) else { return };
-                        exchange.state = State::Asking(Box::new(Asking { then, asker, answers, due, until }));
+                        let kept = |call: Call| (call.key == ApiKey::OFFSET_FETCH).then_some(call.body);
+                        let offset_fetches = calls.into_iter().map(kept).collect();
+                        let asking = Asking { then, asker, answers, offset_fetches, due, until };
+                        exchange.state = State::Asking(Box::new(asking));
                         return;
                     }
                     then.run(answers)
@@ -166,6 +169,7 @@ impl Session {
             named.read(version, &frame[super::complete::body_at(key, version, &frame)?..], &cx)?;
         }
         let (_, mut answer) = value::decode_response(key.0, version, &frame.freeze().slice(4..))?;
+        self.fill_called_groups((id, number), &mut answer);
         if has_moved(&answer) {
             self.forget_coordinator(peer, group, Complaint::Failed);
         }

@@ -198,8 +198,7 @@ impl Admin<'_> {
     /// All that a group has committed.
     pub(crate) async fn committed(&mut self, group: &str) -> Result<Commits, CallError> {
         // Ask for all topics, as tools do. A session takes a request that names partitions for that of a member, and notes its positions.
-        let answer = self.call(ApiKey::OFFSET_FETCH, 2..=7, all_topics_of(group)).await?;
-        Ok(committed(&answer))
+        committed(&self.send(ApiKey::OFFSET_FETCH, 2..=7, all_topics_of(group)).await?)
     }
 
     /// Commits without a member. The coordinator accepts that only while the group is empty.
@@ -288,7 +287,7 @@ impl crate::kafka::Connection {
             groups.iter().map(|group| all_topics_of(group).with("RequireStable", only_stable)),
         );
         let answers = self.call_all(ApiKey::OFFSET_FETCH, 2..=7, &requests).await?;
-        Ok(answers.iter().map(|of| check_all(ApiKey::OFFSET_FETCH, of).map(|()| committed(of))).collect())
+        Ok(answers.iter().map(committed).collect())
     }
 
     pub(crate) async fn commit_all(
@@ -328,8 +327,15 @@ fn parts(group: &str, commits: &Commits) -> Vec<Commits> {
     all
 }
 
-fn committed(answer: &Struct) -> Commits {
-    TOPICS.read(answer, |p| Commit { offset: p.int("CommittedOffset"), metadata: p.str("Metadata").into() })
+/// Some brokers give an error for a group that they do not know. It has no commits.
+fn committed(answer: &Struct) -> Result<Commits, CallError> {
+    if answer.i16("ErrorCode") == pointsman_core::support::error::GROUP_ID_NOT_FOUND {
+        return Ok(Commits::new());
+    }
+    check_all(ApiKey::OFFSET_FETCH, answer)?;
+    let commit =
+        |of: &Struct| Commit { offset: of.int("CommittedOffset"), metadata: of.str("Metadata").into() };
+    Ok(TOPICS.read(answer, commit))
 }
 
 fn commit(group: &str, commits: &Commits) -> Struct {

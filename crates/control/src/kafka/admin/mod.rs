@@ -7,6 +7,7 @@ pub(crate) mod creation;
 pub(crate) mod groups;
 mod membership;
 pub(crate) mod offsets;
+mod producers;
 pub(crate) mod records;
 pub(crate) mod shares;
 pub(crate) mod topics;

@@ -170,6 +170,8 @@ pub struct Scan {
     pub as_replica: bool,
     /// The client id, if the answer may show where a group begins.
     pub(crate) client_id: Option<Box<str>>,
+    /// The frame of an OffsetFetch, as the cluster gets it.
+    pub(crate) offset_fetch: Option<bytes::Bytes>,
     /// Whether traffic was governed when the request came. Only then does the translation fill `produced`.
     pub(crate) is_governed: bool,
     /// Whether a Produce may have resent batches that cannot be recognised yet.
@@ -224,6 +226,7 @@ impl Scan {
             + size_of_val(&self.foreign_ids[..])
             + size_of_val(&self.forgotten[..])
             + self.keys.holds()
+            + self.offset_fetch.as_ref().map_or(0, bytes::Bytes::len)
     }
 
     /// Whether one of its markers must not be sent, be it for partitions or not.

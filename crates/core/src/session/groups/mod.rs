@@ -18,6 +18,7 @@ mod seek;
 mod signed;
 mod stale_positions;
 mod succession;
+mod unknown;
 pub(super) mod unread_error;
 
 use same_member::Membership;

@@ -155,6 +155,8 @@ pub(crate) struct Asking {
     pub(crate) asker: Asker,
     /// By call; `None`: not answered, or not yet.
     pub(crate) answers: Answers,
+    /// By call: its body, if it is an OffsetFetch.
+    pub(crate) offset_fetches: Vec<Option<Struct>>,
     /// How many are still due.
     pub(crate) due: usize,
     /// When only the active cluster is still waited for.

@@ -55,6 +55,7 @@ const TRANSACTIONS: Collected = Collected::of(&[
 const CONSUMER_HEARTBEAT: Collected = Collected::of(&[Key::CONSUMER_GROUP_HEARTBEAT]);
 const JOIN: Collected = Collected::of(&[Key::JOIN_GROUP, Key::CONSUMER_GROUP_HEARTBEAT]);
 const COMMIT: Collected = Collected::of(&[Key::OFFSET_COMMIT]);
+const OFFSET_FETCH: Collected = Collected::of(&[Key::OFFSET_FETCH]);
 const POSITIONS: Collected = COMMIT.and(&[Key::OFFSET_FETCH]);
 const WITH_GENERATION: Collected = Collected::of(&[Key::SYNC_GROUP, Key::HEARTBEAT, Key::OFFSET_COMMIT]);
 const MEMBERS: Collected = WITH_GENERATION.and(&[
@@ -120,6 +121,7 @@ impl Session {
         request.run(PRODUCE, |r| self.keep_batches(r))?;
         // After this the request has the cluster's identifiers, and its scan says what it is about.
         request.run(ALL, |r| self.translate(r, cx))?;
+        request.run_whole(OFFSET_FETCH, |r| self.keep_offset_fetch(r))?;
         request.run_whole(OF_GROUPS, |r| self.note_forwarded(r, cx))?;
         request.run_whole(SHOWS_BEGINNING, |r| self.watch_beginnings::<Stop>(r))?;
         request.run(PRODUCE, |r| self.note_term(r, cx))?;
