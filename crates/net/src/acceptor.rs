@@ -31,7 +31,7 @@ use pointsman_core::{
     snapshot::Snapshot,
 };
 use pointsman_socket::{
-    Transport, is_shortage, leaves_reserve,
+    Invitations, Transport, is_shortage, leaves_reserve,
     tls::{self, Watched},
     tune,
 };
@@ -58,6 +58,7 @@ pub(crate) struct Acceptor {
     /// The slot of the socket; `None`: the socket stands for all slots.
     pub(crate) slot: Option<usize>,
     pub(crate) passthrough: bool,
+    pub(crate) invitations: Option<Arc<Invitations>>,
     /// Number of open client connections of the process.
     pub(crate) clients: Arc<Gauge>,
     /// `max_connections` of the virtual cluster and of the process.
@@ -105,6 +106,7 @@ impl Acceptor {
                 () = self.stop.cancelled() => return,
             };
             match accepted {
+                Ok((_, peer)) if self.invitations.as_ref().is_some_and(|invited| !invited.redeem(peer)) => {}
                 Ok((stream, peer)) => match self.refusal(&stream) {
                     Some(why) => self.refuse(why, Some(peer)),
                     None => self.spawn(stream, peer, self.worker(backlog.logins_fail())),

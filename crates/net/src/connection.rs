@@ -584,7 +584,7 @@ fn dialer(peer: Peer, session: &Session, shared: &Shared) -> Option<Dialer> {
 fn connect(peer: Peer, session: &Session, shared: &Arc<Shared>) -> Upstream {
     shared.metrics.upstreams.inc();
     let broker = session.address(peer).zip(dialer(peer, session, shared));
-    let renamer = broker.as_ref().and_then(|(_, dialer)| dialer.renaming()).map(Renamer::new);
+    let renamer = broker.as_ref().and_then(|(_, dialer)| dialer.frame_renaming()).map(Renamer::new);
     let connecting = async move {
         let (address, dialer) =
             broker.ok_or_else(|| io::Error::other("the address of the broker is unknown"))?;

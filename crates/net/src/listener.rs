@@ -20,7 +20,7 @@ use pointsman_core::{
     },
     snapshot::Snapshot,
 };
-use pointsman_socket::{Dialer, Ports, tls::Watched};
+use pointsman_socket::{Dialer, Invitations, Ports, tls::Watched};
 use std::{
     fmt, io,
     net::{SocketAddr, TcpListener},
@@ -61,6 +61,8 @@ pub struct VirtualListener {
     max_connections: Option<u32>,
     tls: Option<ListenerTls>,
     proxy_protocol: Option<ProxyProtocol>,
+    /// `None`: everybody may connect.
+    invitations: Option<Arc<Invitations>>,
     /// The sockets with their slots; `None`: one port stands for all slots.
     sockets: Vec<(Option<usize>, TcpListener)>,
 }
@@ -90,7 +92,13 @@ impl VirtualListener {
         let (name, tls) = (config.name.clone(), config.security.tls.clone());
         let (passthrough, max_connections) = (rules.is_some(), config.max_connections);
         let proxy_protocol = config.security.proxy_protocol.clone();
-        Ok(Self { name, passthrough, max_connections, tls, proxy_protocol, sockets })
+        Ok(Self { name, passthrough, max_connections, tls, proxy_protocol, invitations: None, sockets })
+    }
+
+    /// Closes every connection that is not invited.
+    #[must_use]
+    pub fn only_for(self, invitations: Arc<Invitations>) -> Self {
+        Self { invitations: Some(invitations), ..self }
     }
 
     /// The listening addresses in the order of the ports. For port 0: the port that the system has chosen.
@@ -200,6 +208,7 @@ impl DataPlane {
                 shared: shared.clone(),
                 slot,
                 passthrough: listener.passthrough,
+                invitations: listener.invitations.clone(),
                 clients: self.clients.clone(),
                 max_connections: [listener.max_connections, self.max_connections],
                 memory: self.memory.clone(),
@@ -215,8 +224,7 @@ impl DataPlane {
         }
     }
 
-    /// Runs connections on the current runtime, for tests that advance its clock.
-    #[doc(hidden)]
+    /// Runs connections on the current runtime, for a rehearsal, and for tests that advance its clock.
     #[must_use]
     pub fn on_current_runtime(self) -> Self {
         Self { workers: Arc::new(WorkerPool::on_current_runtime()).into(), ..self }

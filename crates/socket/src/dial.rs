@@ -4,6 +4,7 @@ use crate::{
     access::{Access, Opened},
     connect::Connector,
     error::DialError,
+    links::Links,
     transport::Transport,
     unfinished::Unfinished,
 };
@@ -39,12 +40,20 @@ pub struct Dialer {
     cluster: Option<Arc<str>>,
     /// Whose credentials are used.
     who: OnBehalf,
+    /// Only in a rehearsal.
+    links: Option<Arc<Links>>,
 }
 
 impl Dialer {
     /// A dialer that resolves names with `resolve`, on a thread where that may block.
     pub fn with_resolver(resolve: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static) -> Self {
         Self { connector: Connector::with_resolver(resolve), ..Self::default() }
+    }
+
+    /// A dialer whose connections to brokers can be cut.
+    #[must_use]
+    pub fn over(self, links: Arc<Links>) -> Self {
+        Self { links: Some(links), ..self }
     }
 
     /// Opens TCP connections without TLS and login.
@@ -57,7 +66,11 @@ impl Dialer {
     /// # Errors
     /// No address accepts the connection.
     pub async fn dial(&self, address: &Address, patience: Duration) -> Result<TcpStream, DialError> {
-        self.connector.connect(address, patience).await
+        let connect = self.connector.connect(address, patience);
+        match self.links.as_ref().zip(self.cluster.as_ref()) {
+            Some((links, cluster)) => Box::pin(links.relay(cluster, connect)).await,
+            None => connect.await,
+        }
     }
 
     /// Sets TLS and credentials of a cluster, for new connections.
@@ -85,8 +98,13 @@ impl Dialer {
         accesses.get(self.cluster.as_ref()?).cloned()
     }
 
-    /// How names change on connections to the cluster, if they do.
+    /// The prefixes that `as` gives the cluster, if it has any. They hide its internal topics.
     pub fn renaming(&self) -> Option<Arc<Renaming>> {
+        self.frame_renaming().filter(|renaming| renaming.is_of_tenant())
+    }
+
+    /// How names change on connections to the cluster, if they do: by `as`, or for a rehearsal.
+    pub fn frame_renaming(&self) -> Option<Arc<Renaming>> {
         self.access()?.renaming.clone()
     }
 
