@@ -11,6 +11,7 @@ mod leave;
 mod migrate;
 mod proxy;
 mod readiness;
+mod rehearse;
 mod replication;
 mod reset;
 mod rights;
@@ -28,6 +29,7 @@ pub(crate) use leave::{FinishArgs, LeaveAction, LeaveArgs};
 pub(crate) use migrate::JobArgs;
 pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
 pub(crate) use readiness::ReadinessArgs;
+pub(crate) use rehearse::{RehearseArgs, Skipped};
 pub(crate) use replication::{ReplicationAction, ReplicationArgs};
 pub(crate) use reset::{OffsetsArgs, ResetArgs};
 pub(crate) use rights::RightsArgs;
@@ -41,7 +43,7 @@ pub(crate) use users::{AdminsArgs, UsersAction, UsersArgs};
 ///
 /// Results go to standard output, errors and the log to standard error. Colours are used on a terminal only, and not if `NO_COLOR` is set.
 ///
-/// Exit codes: 0 success, 1 failure, 2 wrong usage. `init`, `readiness`, `switch` and `reset-offsets` have one more.
+/// Exit codes: 0 success, 1 failure, 2 wrong usage. `init`, `readiness`, `rehearse`, `switch` and `reset-offsets` have one more.
 #[derive(Debug, Parser)]
 #[command(name = "pointsman", version = env!("POINTSMAN_VERSION"), max_term_width = 100)]
 pub(crate) enum Command {
@@ -50,6 +52,7 @@ pub(crate) enum Command {
     Check(proxy::CheckArgs),
     Status(StatusArgs),
     Readiness(ReadinessArgs),
+    Rehearse(RehearseArgs),
     Switch(SwitchArgs),
     Replication(ReplicationArgs),
     Leave(LeaveArgs),

@@ -21,6 +21,7 @@ mod migrate;
 mod offsets;
 mod output;
 mod readiness;
+mod rehearse;
 mod reload;
 mod replication;
 mod reset;
@@ -64,6 +65,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Check(args) => check_file(args.config.path()?, args.live),
         Command::Status(args) => say(&status::run(&args)?),
         Command::Readiness(args) => readiness::run(&args),
+        Command::Rehearse(args) => rehearse::run(&args),
         Command::Switch(args) => match switch::run(&args) {
             Ok(words) => say(&(words + "\n")),
             // Its lines are one report, not a fault each.

@@ -7,6 +7,7 @@ use crate::{
     say,
     status::{list, number, text},
 };
+use pointsman_core::support::date;
 use serde_json::{Value, json};
 use std::{
     process::ExitCode,
@@ -79,6 +80,7 @@ fn page(answer: &Value) -> String {
 fn chain_page(chain: &Value) -> String {
     let age = chain["age_ms"].as_u64().map(|ms| format!(", checked {} s ago", ms / 1000)).unwrap_or_default();
     let mut page = format!("{}{age}\n  {}\n", headline(chain), text(&chain["outcome"]));
+    page.extend(rehearsal_line(&chain["rehearsal"]));
     for finding in list(&chain["findings"]) {
         let [severity, check, problem, consequence, remedy] =
             ["severity", "check", "problem", "consequence", "remedy"].map(|key| text(&finding[key]));
@@ -90,6 +92,16 @@ fn chain_page(chain: &Value) -> String {
         page += &format!("\n  and {more} more\n");
     }
     page
+}
+
+fn rehearsal_line(last: &Value) -> Option<String> {
+    let (at, skipped) =
+        (date::utc(last["at_ms"].as_u64()?), Vec::from_iter(list(&last["skipped"]).iter().map(text)));
+    let mut line =
+        format!("  The rehearsal of {at} has {}", if last["passed"] == true { "passed" } else { "failed" });
+    line.extend((!skipped.is_empty()).then(|| format!(", without {}", skipped.join(" and "))));
+    line.extend((last["same_versions"] == false).then_some(", on other versions of the brokers"));
+    Some(line + ".\n")
 }
 
 /// `main (primary → secondary): not ready`.

@@ -12,7 +12,10 @@ use pointsman_control::{
         health_listeners::{HealthListeners, ListenError},
     },
     console::Console,
+    rehearsal::Planes,
     reload::Reloader,
+    state::Forgotten,
+    tasks::Boxed,
 };
 use pointsman_core::{
     config::{Config, Shown},
@@ -22,7 +25,7 @@ use pointsman_core::{
     snapshot::Snapshot,
 };
 use pointsman_net::{BindError, DataPlane, VirtualListener, fence::Generations};
-use pointsman_socket::{Dialer, Ports, raise_limit};
+use pointsman_socket::{Dialer, Invitations, Ports, raise_limit};
 use std::{
     io,
     path::{Path, PathBuf},
@@ -279,6 +282,7 @@ impl Running {
             reloader: reloader.clone(),
             resets,
             migrations,
+            rehearsals: Some(launch_private),
             metrics,
             console: console.clone(),
             access,
@@ -329,6 +333,40 @@ impl Running {
         control.stop().await;
         info!("stopped");
     }
+}
+
+/// Starts both planes of a rehearsal on the present runtime. They have no admin API, and share nothing with those of the process.
+pub(crate) fn launch_private(
+    config: Config,
+    dialer: Dialer,
+    invitations: Arc<Invitations>,
+) -> Boxed<'static, Result<Planes, String>> {
+    Box::pin(async move {
+        let of = config.virtual_clusters.first().ok_or("it has no virtual cluster")?;
+        let listener = VirtualListener::bind(of).map_err(|error| error.to_string())?.only_for(invitations);
+        let port = listener.addresses().pop().ok_or("it has no port")?;
+        let (metrics, generations) = (Arc::<VirtualClusterMetrics>::default(), Arc::<Generations>::default());
+        let ((signals, received), clock) = (mpsc::channel(SIGNALS), control::clock::Clock::start());
+        let startup = Startup {
+            metrics: vec![(of.name.clone(), metrics.clone())],
+            config,
+            ours: rules::ours(),
+            signals: received,
+            fence: Arc::new(Passed(generations.clone())),
+            clock,
+            dialer: dialer.clone(),
+            audit: Arc::default(),
+            peer_listener: None,
+        };
+        let control =
+            control::start_with(startup, Arc::new(Forgotten)).await.map_err(|error| error.to_string())?;
+        let data =
+            DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer)
+                .on_current_runtime();
+        data.serve(listener, metrics);
+        let shut_down = Box::pin(async move { _ = data.shut_down(Duration::ZERO).await });
+        Ok(Planes { control, clock, port, shut_down })
+    })
 }
 
 /// The data plane's generations as the control plane sees them.

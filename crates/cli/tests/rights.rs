@@ -35,6 +35,7 @@ fn rights_follow_the_features_in_use() {
         ("rights --admin-tools", "chain: [a, b]", "--cluster", "ALTER", true),
         ("rights", COPIED, "--cluster", "ALTER", true),
         ("rights", COPIED, "--group=*", "DELETE", true),
+        ("rights", COPIED, "--transactional-id=__pointsman--rehearsal-", "WRITE", true),
         ("rights", "chain: [a]", "--topic=*", "ALTERCONFIGS", true),
         ("rights", renamed, "--topic=team.", "WRITE", true),
         ("rights", renamed, "--topic=*", "DESCRIBE", false),

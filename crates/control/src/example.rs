@@ -93,6 +93,7 @@ fn readiness() -> pointsman_core::observe::readiness::Readiness {
         age_ms: Some(1_200),
         findings: vec![finding],
         omitted: 0,
+        rehearsal: None,
     };
     Readiness { verdict: Verdict::NotReady, chains: vec![chain] }
 }

@@ -21,6 +21,7 @@ pub mod peers;
 pub mod prometheus;
 mod readiness;
 mod reconcile;
+pub mod rehearsal;
 pub mod reload;
 mod reminders;
 mod replication;

@@ -60,6 +60,7 @@ pub(crate) async fn run(config: String, ignores_permit: bool, terminate: Cancell
     data.serve(listener, Arc::clone(&metrics[0].1));
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let api = Api {
+        rehearsals: None,
         handle: control.handle(),
         reloader: Reloader::new(PathBuf::new(), control.handle()),
         resets: Resets::new(control.snapshots(), dialer, clock),

@@ -52,7 +52,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Error> {
     let (admin, slots) = (args.admin_listen, config.virtual_clusters[0].slot_addresses());
     let servers = Vec::from_iter(slots.iter().take(3).map(ToString::to_string)).join(",");
     say(&format!(
-        "\nNext{place}:\n  pointsman run -c {file}\n  pointsman readiness --admin {admin} --wait 1m\nClients use bootstrap.servers={servers}\n"
+        "\nNext{place}:\n  pointsman run -c {file}\n  pointsman readiness --admin {admin} --wait 1m\n  pointsman rehearse --admin {admin}\nClients use bootstrap.servers={servers}\n"
     ))
 }
 

@@ -1,6 +1,9 @@
 //! The rights that each feature needs. A new request of the control plane needs a row here; `drill day --setup rights` finds missing ones.
 
-use Target::{Cluster, CopyGroup, Groups, OwnTopics, ResetGroups, Topics, Transactions};
+use Target::{
+    Cluster, CopyGroup, Groups, OwnTopics, RehearsalGroups, RehearsalTopics, RehearsalTransactions,
+    ResetGroups, Topics, Transactions,
+};
 use pointsman_core::{
     access::{
         acl::{
@@ -28,6 +31,9 @@ pub(super) enum Target {
     ResetGroups,
     CopyGroup,
     Transactions,
+    RehearsalTopics,
+    RehearsalGroups,
+    RehearsalTransactions,
 }
 
 impl Target {
@@ -41,6 +47,11 @@ impl Target {
             ResetGroups => (Resource::Group, Pattern::Prefixed, reserved::RESET_GROUP_PREFIX),
             CopyGroup => (Resource::Group, Pattern::Literal, reserved::COPY_GROUP),
             Transactions => (Resource::TransactionalId, Pattern::Prefixed, ""),
+            RehearsalTopics => (Resource::Topic, Pattern::Prefixed, reserved::REHEARSAL_PREFIX),
+            RehearsalGroups => (Resource::Group, Pattern::Prefixed, reserved::REHEARSAL_PREFIX),
+            RehearsalTransactions => {
+                (Resource::TransactionalId, Pattern::Prefixed, reserved::REHEARSAL_PREFIX)
+            }
         };
         match [prefix, name].concat() {
             name if name.is_empty() => (resource, Pattern::Literal, ANY.into()),
@@ -79,6 +90,7 @@ fn of_use(
         (acts_for_clients, CLIENTS),
         (acts_for_clients && admin_tools, ADMIN_TOOLS),
         (is_copied, REPLICATION),
+        (is_copied, REHEARSAL),
         (is_copied && of.copy.access, COPIED_ACCESS),
         (of.replication == Replication::MirrorMaker2, MIRRORMAKER),
         (config.may_migrate(of), MIGRATION),
@@ -127,6 +139,11 @@ const REPLICATION: &[Need] = &[
         "replication: the settings of groups, if there are share groups",
     ),
     (Transactions, &[Write], "replication: replaying and aborting transactions"),
+];
+const REHEARSAL: &[Need] = &[
+    (RehearsalTopics, &[Create, Read, Write, Delete, AlterConfigs], "pointsman rehearse: scratch topics"),
+    (RehearsalGroups, &[Read, Delete], "pointsman rehearse: scratch groups"),
+    (RehearsalTransactions, &[Write], "pointsman rehearse: its transactional id"),
 ];
 const COPIED_ACCESS: &[Need] = &[(Cluster, &[Alter, AlterConfigs], "copy.access: ACLs and quotas")];
 const MIRRORMAKER: &[Need] = &[(Topics, &[Read], "the checkpoints of MirrorMaker")];

@@ -19,7 +19,7 @@ fn a_short_day_in_the_recommended_set_up_gives_no_wrong_result() {
 #[ignore = "needs Apache Kafka, etcd and HAProxy"]
 fn the_printed_rights_are_enough_for_a_day() {
     let args = "--setup rights+copy+peers --clients java --length 25 --patience 180 \
-                --events switch,reset,lose,return,grow,delete,create,switch";
+                --events switch,rehearse,reset,lose,return,grow,delete,create,switch";
     drill_or_skip("a day with the printed rights", || tools::etcd().and(tools::haproxy()), play, args);
 }
 
@@ -37,4 +37,15 @@ fn a_short_day_in_a_mesh_gives_no_wrong_result() {
     let args = "--setup mesh --clients java --length 25 --patience 180 \
                 --events lose,return,switch,migrate,switch-b,restart,reset,grow";
     drill_or_skip("a day in a mesh", || Ok(()), play, args);
+}
+
+#[test]
+#[ignore = "needs Apache Kafka"]
+fn no_client_notices_a_rehearsal_with_the_printed_rights() {
+    let args =
+        "--setup rights+copy --clients java --length 5 --patience 180 --idempotent --exact --events rehearse";
+    drill_or_skip("a rehearsal during a day", || Ok(()), play, args);
+    let synchronous =
+        |args: &[String]| play(&[args, &["--set".into(), "replication: synchronous".into()]].concat());
+    drill_or_skip("a synchronous rehearsal during a day", || Ok(()), synchronous, args);
 }

@@ -27,6 +27,7 @@ mod protection;
 mod raft;
 mod readiness;
 mod records;
+mod rehearsal;
 mod repeats;
 mod replayed;
 mod returns;

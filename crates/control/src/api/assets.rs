@@ -50,6 +50,7 @@ const FILES: &[(&str, &str)] = embed![
     "partitions.js",
     "problems.js",
     "readiness.js",
+    "rehearsal.js",
     "replication.js",
     "reset.js",
     "routes.js",

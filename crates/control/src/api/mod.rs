@@ -20,6 +20,7 @@ mod offsets;
 mod openapi;
 mod operation;
 mod pclusters;
+mod rehearsal;
 mod replication;
 mod reset;
 mod routes;
@@ -58,6 +59,8 @@ pub struct Api {
     pub resets: Resets,
     /// Migrations of topics.
     pub migrations: Migrations,
+    /// Starts the planes of a rehearsal; `None`: there are no rehearsals.
+    pub rehearsals: Option<crate::rehearsal::Launch>,
     /// The counters of the data plane.
     pub metrics: Arc<AllMetrics>,
     /// The data of the web console.

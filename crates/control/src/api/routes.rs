@@ -51,6 +51,7 @@ pub fn router(api: Api) -> Router {
         .merge(super::details::routes())
         .merge(replication::routes(api.clone()))
         .merge(super::leave::routes(api.clone()))
+        .merge(super::rehearsal::routes(api.clone()))
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)

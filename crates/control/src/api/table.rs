@@ -27,6 +27,7 @@ use crate::{
         migration::{Job, Order, Overview},
         reset::{Progress, Report},
     },
+    rehearsal,
     reload::in_force::InForce,
     traffic::query::Usage,
 };
@@ -437,6 +438,27 @@ pub(super) const ROUTES: &[Operation] = &[
             json::<leave::Report>(200, "The report so far"),
             json::<Failure>(404, "This process has no such step"),
         ]),
+    post("/v1/virtual-clusters/{name}/rehearsal", "rehearse", "starts a failover on scratch topics")
+        .details("Clients notice nothing. It ends within 2 minutes, and readiness then gets its result.")
+        .parameters(&[NAME])
+        .body::<rehearsal::Order>()
+        .answers(&[
+            json::<rehearsal::Report>(202, "The rehearsal has begun"),
+            json::<Failure>(400, "The body is invalid"),
+            json::<Failure>(404, "There is no such virtual cluster"),
+            json::<Failure>(409, "A rehearsal is running in this process"),
+            json::<Failure>(422, "There is no such chain or standby, or the chain has no replication"),
+        ]),
+    get(
+        "/v1/virtual-clusters/{name}/rehearsal",
+        "rehearsal",
+        "the steps of the last rehearsal in this process",
+    )
+    .parameters(&[NAME])
+    .answers(&[
+        json::<rehearsal::Report>(200, "The report so far"),
+        json::<Failure>(404, "This process has begun none"),
+    ]),
     get("/v1/openapi.json", "openapi", "this API as an OpenAPI 3.1 document")
         .answers(&[json::<OpenApi>(200, "OpenAPI 3.1")]),
 ];

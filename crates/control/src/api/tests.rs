@@ -76,6 +76,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 }
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),
+                Request::Config(reply) => drop(reply),
             }
         }
     });
@@ -89,6 +90,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
     };
     let snapshots = tokio::sync::watch::channel(Arc::new(empty)).1;
     let api = Api {
+        rehearsals: None,
         migrations: Default::default(),
         resets: crate::jobs::reset::Resets::new(snapshots, Default::default(), crate::clock::Clock::start()),
         reloader: Reloader::new(file.clone(), handle.clone()),
@@ -245,8 +247,8 @@ async fn the_description_has_exactly_the_routes_that_exist() {
             );
             continue;
         }
-        if path.contains("/leave") {
-            // These need clusters: see `cli/tests/adoption/`.
+        if path.contains("/leave") || path.ends_with("/rehearsal") {
+            // These need clusters: see `cli/tests/adoption/` and `cli/tests/replication/rehearsal.rs`.
             assert_eq!(running.json(method, &path.replace(['{', '}'], "")).await.0, 404);
             continue;
         }

@@ -46,6 +46,8 @@ pub enum Request {
     PollTopics(Arc<str>, oneshot::Sender<()>),
     /// The snapshot that was published last.
     Snapshot(oneshot::Sender<Arc<Snapshot>>),
+    /// The configuration in force.
+    Config(oneshot::Sender<Box<Config>>),
     /// Plans and applies a valid configuration.
     Apply(Box<Config>, oneshot::Sender<Applied>),
     /// Checks a switch, and returns how to find out its consequences.

@@ -78,6 +78,18 @@ pub(super) const LEFT_OUT: Kind = Kind {
     consequence: "Consumers are not sent to the records that only it has.",
     remedy: "Wait until it has had quorum for failover.hold.",
 };
+pub(super) const REHEARSAL_FAILED: Kind = Kind {
+    check: "rehearsal",
+    severity: Blocker,
+    consequence: "What has failed on scratch topics fails for applications too.",
+    remedy: "Run pointsman rehearse, which prints the remedy. A rehearsal that passes ends this finding.",
+};
+pub(super) const NOT_REHEARSED: Kind = Kind {
+    check: "rehearsal",
+    severity: Warning,
+    consequence: "It is unknown whether these brokers do all that a failover needs.",
+    remedy: "Run pointsman rehearse. Applications do not notice it.",
+};
 pub(super) const NO_QUORUM: Kind = Kind {
     check: "quorum",
     severity: Blocker,

@@ -13,6 +13,7 @@ mod coverage;
 mod external;
 mod inspect;
 mod kinds;
+mod rehearsal;
 pub(crate) mod round;
 pub(crate) mod schedule;
 pub(crate) mod scope;

@@ -6,9 +6,10 @@ use super::{
     coordinators, coverage, external,
     inspect::{Inspection, Seen},
     kinds::{FAILED, NOT_VISIBLE},
+    rehearsal,
     scope::{Member, Scope},
 };
-use crate::{kafka::CallError, tasks::spawn_blocking};
+use crate::{kafka::CallError, state::rehearsals::Identity, tasks::spawn_blocking};
 use pointsman_core::{
     config::ProbeKind,
     limits::READINESS_CLUSTER,
@@ -58,10 +59,16 @@ async fn inspect(scope: &Scope, member: &Member, names: Option<[Vec<Arc<str>>; 2
             None => inspection.active().await,
         }
     };
-    let (seen, canary) = tokio::join!(
+    let stored = async { Some(member.rehearsals.as_ref()?.shelf.read().await) };
+    let (seen, canary, stored) = tokio::join!(
         timeout(READINESS_CLUSTER, Box::pin(asked)),
-        Box::pin(canary::check(scope, member, &samples))
+        Box::pin(canary::check(scope, member, &samples)),
+        Box::pin(stored)
     );
+    // The verdict does not need etcd, so the last result stays while that is down.
+    if matches!(stored, Some(Ok(_))) || !matches!(memory.rehearsed, Some(Ok(_))) {
+        memory.rehearsed = stored;
+    }
     let seen = seen.unwrap_or_else(|_| Err(CallError::late(READINESS_CLUSTER)));
     // A blocker has the cause already.
     if let Err(error) = &seen
@@ -93,6 +100,7 @@ fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, In
         let pair = Pair { scope, active, standby };
         found.extend(pair.findings());
         found.extend(coverage::of_standby(&pair));
+        found.extend(rehearsed(&pair));
         found.extend(clients::versions(
             scope,
             &member.config.name,
@@ -100,6 +108,20 @@ fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, In
         ));
     }
     found
+}
+
+fn rehearsed(Pair { scope, active, standby }: &Pair<'_>) -> Option<Finding> {
+    let identity = |Side { member, seen, .. }: &Side<'_>| {
+        Identity::new(&member.config.name, seen.topology.cluster_id.clone(), &seen.api_versions)
+    };
+    let evidence = rehearsal::Evidence {
+        stored: standby.memory.rehearsed.as_ref()?.as_ref().map(Option::as_ref).map_err(String::as_str),
+        clusters: [active, standby].map(identity),
+        replication: if scope.is_synchronous { "synchronous" } else { "asynchronous" },
+    };
+    let (last, finding) = evidence.judge(&standby.member.config.name);
+    standby.member.rehearsals.as_ref()?.shown.send_replace(last);
+    finding
 }
 
 #[cfg(test)]
@@ -148,6 +170,7 @@ mod tests {
                 dialer: Dialer::default(),
                 refresh: Box::new(|| ()),
                 memory: Arc::default(),
+                rehearsals: None,
             }
         };
         Scope {

@@ -8,7 +8,11 @@ use crate::{
     state::chain_id::ChainId,
     tasks::{Tasks, catch_panic},
 };
-use pointsman_core::{Now, limits::READINESS_GRACE, observe::readiness::Finding};
+use pointsman_core::{
+    Now,
+    limits::READINESS_GRACE,
+    observe::readiness::{Finding, LastRehearsal},
+};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::sync::{Mutex, watch};
 use tokio_util::sync::DropGuard;
@@ -27,6 +31,8 @@ pub(crate) struct Watched {
     pub(crate) line_up: Vec<Arc<str>>,
     pub(crate) since: Now,
     pub(crate) memories: Vec<Arc<Mutex<Memory>>>,
+    /// For each standby of the line-up.
+    pub(crate) rehearsals: Vec<(Arc<str>, watch::Sender<Option<LastRehearsal>>)>,
     pub(crate) rounds: Rounds,
 }
 

@@ -1,17 +1,26 @@
 //! What a round gets from the reconcile loop, and what it keeps for the next one.
 
 use super::sweep::Sweep;
-use crate::{access::clusters::LocalPrincipals, handle::preview::Difference, live::settings::TopicSettings};
+use crate::{
+    access::clusters::LocalPrincipals,
+    handle::preview::Difference,
+    live::settings::TopicSettings,
+    state::rehearsals::{Rehearsed, Shelf},
+};
 use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets, topology::Topology},
     config::{Address, ClusterConfig, CopyConfig, Positions, ReadinessConfig, Replication},
     log::{ClusterId, Logs, Topics},
-    observe::{metrics::VirtualClusterMetrics, readiness::Finding, status::Uncopied},
+    observe::{
+        metrics::VirtualClusterMetrics,
+        readiness::{Finding, LastRehearsal},
+        status::Uncopied,
+    },
 };
 use pointsman_socket::Dialer;
 use std::sync::Arc;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 /// A chain at the start of a round.
 pub(crate) struct Scope {
@@ -56,6 +65,15 @@ pub(crate) struct Member {
     /// Has the control plane poll its topics soon.
     pub(crate) refresh: Box<dyn Fn() + Send + Sync>,
     pub(crate) memory: Arc<Mutex<Memory>>,
+    /// Only of a standby that Pointsman copies to.
+    pub(crate) rehearsals: Option<Rehearsals>,
+}
+
+/// The result of the last rehearsal on the active cluster and one standby.
+pub(crate) struct Rehearsals {
+    pub(crate) shelf: Shelf,
+    /// Gets what the verdict shows of it.
+    pub(crate) shown: watch::Sender<Option<LastRehearsal>>,
 }
 
 /// What earlier rounds have learnt of a cluster.
@@ -69,6 +87,8 @@ pub(crate) struct Memory {
     pub(super) logins: Sweep<Option<String>>,
     /// The last comparison of its ACLs, quotas and users with those of the standbys.
     pub(super) access: Option<(Now, Vec<Finding>)>,
+    /// The stored result as it was last read, or why it never was.
+    pub(super) rehearsed: Option<Result<Option<Rehearsed>, String>>,
     /// At most two former end offsets, the older first.
     pub(super) ends: Vec<(Now, LogOffsets)>,
 }

@@ -16,7 +16,7 @@ use pointsman_core::{
     config::{ReadinessConfig, Replication},
     limits::{READINESS_FINDINGS, READINESS_GRACE},
     observe::{
-        readiness::{ChainReadiness, Finding, Readiness, Severity, Verdict},
+        readiness::{ChainReadiness, Finding, LastRehearsal, Readiness, Severity, Verdict},
         replication::{StandbyCopy, SyncStandby},
         status::{CertificateStatus, ChainStatus, ClusterStatus, Status},
     },
@@ -50,6 +50,8 @@ pub(crate) struct ChainEvidence {
     pub(crate) watched: Duration,
     /// The last one in that time.
     pub(crate) round: Option<Round>,
+    /// By standby.
+    pub(crate) rehearsals: Vec<(Arc<str>, LastRehearsal)>,
 }
 
 struct Judged<'a> {
@@ -89,6 +91,8 @@ impl Judged<'_> {
         let omitted = findings.len().saturating_sub(READINESS_FINDINGS);
         findings.truncate(READINESS_FINDINGS);
         let age = self.own.round.as_ref().map(|round| self.all.now.saturating_sub(round.begun));
+        let rehearsal =
+            self.own.rehearsals.iter().find(|(name, _)| target.is_some_and(|of| of.name == *name));
         ChainReadiness {
             virtual_cluster: self.own.id.virtual_cluster().into(),
             chain: self.own.id.own_name().map(Into::into),
@@ -99,6 +103,7 @@ impl Judged<'_> {
             age_ms: age.and_then(|age| age.as_millis().try_into().ok()),
             findings,
             omitted,
+            rehearsal: rehearsal.map(|(_, last)| last.clone()),
         }
     }
 

@@ -100,6 +100,7 @@ impl Loop {
                     let _ = reply.send(());
                 });
             }
+            Request::Config(reply) => drop(reply.send(Box::new(reconciler.config.clone()))),
             Request::Apply(config, reply) => {
                 let _ = reply.send(reconciler.configure(&config));
             }

@@ -18,6 +18,7 @@ mod error;
 pub(super) mod fleet;
 pub(crate) mod hours;
 mod live;
+pub(super) mod rehearsals;
 mod root;
 mod space;
 mod wire;

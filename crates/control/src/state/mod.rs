@@ -19,6 +19,7 @@ pub(crate) mod lock;
 mod open;
 mod paths;
 mod place;
+pub(crate) mod rehearsals;
 pub mod routing;
 pub(crate) mod text;
 mod writer;

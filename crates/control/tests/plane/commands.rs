@@ -32,6 +32,7 @@ impl Operated {
         let handle = control.plane.handle();
         let reloader = Reloader::new(PathBuf::new(), handle.clone());
         let api = Api {
+            rehearsals: None,
             migrations: Default::default(),
             resets: pointsman_control::jobs::reset::Resets::new(
                 control.plane.snapshots(),

@@ -4,6 +4,8 @@
 pub const TOPIC_PREFIX: &str = "__pointsman-";
 /// The topic of the canary. The second dash keeps it apart from the state of a virtual cluster named `canary`.
 pub const CANARY_TOPIC: &str = "__pointsman--canary";
+/// Begins the topics, groups and transactional ids of a rehearsal.
+pub const REHEARSAL_PREFIX: &str = "__pointsman--rehearsal-";
 /// Begins the groups whose offsets record a reset.
 pub const RESET_GROUP_PREFIX: &str = "pointsman-reset-";
 /// The group whose offsets are the checkpoints of copied topics.
@@ -23,7 +25,13 @@ pub fn is_topic(name: impl AsRef<[u8]>) -> bool {
 
 /// Whether a group is reserved.
 pub fn is_group(name: impl AsRef<[u8]>) -> bool {
-    name.as_ref().starts_with(RESET_GROUP_PREFIX.as_bytes()) || name.as_ref() == COPY_GROUP.as_bytes()
+    let name = name.as_ref();
+    name.starts_with(RESET_GROUP_PREFIX.as_bytes()) || name == COPY_GROUP.as_bytes() || is_of_rehearsal(name)
+}
+
+/// Whether a name belongs to a rehearsal. No other transactional id is reserved.
+pub fn is_of_rehearsal(name: impl AsRef<[u8]>) -> bool {
+    name.as_ref().starts_with(REHEARSAL_PREFIX.as_bytes())
 }
 
 /// What the cluster stores for a client's commit metadata. `None`: the same.

@@ -34,6 +34,22 @@ pub struct ChainReadiness {
     pub findings: Vec<Finding>,
     /// The number of further findings.
     pub omitted: usize,
+    /// The last rehearsal on the active cluster and the standby, with the chain's kind of replication; `None`: none is known.
+    pub rehearsal: Option<LastRehearsal>,
+}
+
+/// The stored result of `pointsman rehearse`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct LastRehearsal {
+    /// Its start, in milliseconds of Unix time.
+    pub at_ms: u64,
+    /// Whether it has passed. Otherwise a finding has the cause.
+    pub passed: bool,
+    /// Whether the brokers of both clusters still offer the same versions.
+    pub same_versions: bool,
+    /// The parts that it has left out.
+    pub skipped: Vec<String>,
 }
 
 /// From the best to the worst.

@@ -5,6 +5,7 @@ use std::fmt;
 /// Marks a topic that has no name on the cluster, such as one of another route in a subscription. Kafka allows it in no topic.
 const ESCAPE: char = '!';
 const INTERNAL: &str = "__";
+const GROUP_LOG: &str = "__consumer_offsets";
 
 /// The prefixes of a route. At least one is not empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +31,12 @@ pub(crate) enum Named {
 }
 
 impl Renaming {
+    /// Whether it is that of a route. A prefix that begins with `__` is that of a rehearsal on a whole cluster, which has to see
+    /// `__consumer_offsets` as the chain does: that shows whether a transaction has group offsets.
+    pub fn is_of_tenant(&self) -> bool {
+        !self.add.starts_with(INTERNAL)
+    }
+
     /// The name on the other side. `None`: it is outside the prefix, so clients must not see it.
     pub(crate) fn name(&self, direction: Direction, named: Named, name: &str) -> Option<String> {
         // Only a group can have the empty name. Elsewhere it means that there is none.
@@ -37,6 +44,7 @@ impl Renaming {
             return Some(String::new());
         }
         match (direction, named) {
+            (_, Named::Topic) if name == GROUP_LOG && !self.is_of_tenant() => Some(name.into()),
             (Direction::ToCluster, Named::Topic) => Some(self.cluster_topic(name)),
             (Direction::ToClient, Named::Topic) => self.client_topic(name),
             (Direction::ToCluster, _) => Some([&self.add, name].concat()),

@@ -3,6 +3,7 @@
 import { chainCard, chainsOf, history, slots, unread } from "../chain.js";
 import { count, number } from "../format.js";
 import { readinessCard } from "../readiness.js";
+import { RehearsalCard } from "../rehearsal.js";
 import { copyCard } from "../replication.js";
 import { difference } from "../switch.js";
 import { card, facts, heading, href, html, link, table } from "../ui.js";
@@ -17,11 +18,13 @@ export function VirtualCluster(page) {
     ["Chain", (route) => (route.zone ? `${route.chain}, for zone ${route.zone}` : route.chain)],
     ["Clusters", (route) => route.clusters.join(", ")],
   ]);
+  const copies = chains.flatMap((of) => of.chain.one_log?.standbys ?? []);
   return html`
     ${heading(owner.name, `Virtual cluster on ${owner.listen}`)}
     ${chains.map((of) => chainCard(of, page))}
     ${readinessCard(owner, page.status)}
-    ${chains.flatMap((of) => of.chain.one_log?.standbys ?? []).map((copy) => copyCard(owner.name, copy))}
+    ${copies.map((copy) => copyCard(owner.name, copy))}
+    ${copies.map((copy) => html`<${RehearsalCard} key="${owner.name}/${copy.chain}/${copy.cluster}" owner=${owner.name} copy=${copy} page=${page} />`)}
     ${routes && card("Routes", routes)}
     ${card("Unread records", unreadRecords(owner))}
     ${card("History", history(chains, 10), html`<a href=${href("switches")}>All switches</a>`)}

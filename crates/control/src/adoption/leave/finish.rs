@@ -7,7 +7,7 @@ use crate::{
     state::{State, copies},
 };
 use pointsman_core::{
-    access::reserved::{CANARY_TOPIC, COPY_GROUP},
+    access::reserved::{CANARY_TOPIC, COPY_GROUP, is_of_rehearsal},
     config::{Address, ClusterConfig},
     log::settings::is_harmless,
 };
@@ -88,7 +88,9 @@ impl Remains {
         let is_own = |topic: &Arc<str>| {
             let mut suffixes =
                 state.chains.keys().filter_map(|chain| topic.strip_prefix(&*copies::topic(chain)));
-            **topic == *CANARY_TOPIC || suffixes.any(|suffix| SUFFIXES.contains(&suffix))
+            **topic == *CANARY_TOPIC
+                || is_of_rehearsal(&**topic)
+                || suffixes.any(|suffix| SUFFIXES.contains(&suffix))
         };
         let (topics, others): (_, Vec<_>) =
             seen.topics.iter().map(|topic| topic.name.clone()).partition(is_own);

@@ -18,7 +18,7 @@ use super::{
     error::{CallError, api_name},
     own_client::OwnClient,
 };
-use pointsman_core::TopicPartition;
+use pointsman_core::{TopicPartition, access::reserved::is_of_rehearsal};
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
@@ -55,14 +55,16 @@ impl Admin<'_> {
         versions: RangeInclusive<i16>,
         request: Struct,
     ) -> Result<Struct, CallError> {
-        match self {
+        let mut answer = match self {
             Self::Broker(broker) => broker.call(key, versions, &request).await,
             Self::Session(client) => Box::pin(client.call(key, versions, &request)).await,
-        }
+        }?;
+        hide_rehearsals(key, &mut answer);
+        Ok(answer)
     }
 
     /// As [`send`](Self::send), but fails if there is an error code anywhere in the response.
-    async fn call(
+    pub(crate) async fn call(
         &mut self,
         key: ApiKey,
         versions: RangeInclusive<i16>,
@@ -99,6 +101,21 @@ impl Layout {
             );
         }
         found
+    }
+}
+
+/// Takes the groups and transactions of a rehearsal out of a list, so that no chain copies them or waits for them. The rehearsal itself
+/// sees them without their prefix.
+fn hide_rehearsals(key: ApiKey, answer: &mut Struct) {
+    let (list, name): (_, fn(&Struct) -> &str) = match key {
+        ApiKey::LIST_GROUPS => (answer.get_mut("Groups"), |group| group.str("GroupId")),
+        ApiKey::LIST_TRANSACTIONS => {
+            (answer.get_mut("TransactionStates"), |state| state.str("TransactionalId"))
+        }
+        _ => return,
+    };
+    if let Some(Value::Array(entries)) = list {
+        entries.retain(|entry| !matches!(entry, Value::Struct(entry) if is_of_rehearsal(name(entry))));
     }
 }
 

@@ -10,12 +10,17 @@ use crate::{
     readiness::{
         round,
         schedule::{Checks, Rounds, Watched},
-        scope::{Member, Memory, Scope},
+        scope::{Member, Memory, Rehearsals, Scope},
         store,
         verdict::{ChainEvidence, Evidence},
     },
+    state::rehearsals::Shelf,
 };
-use pointsman_core::{Now, cluster::health::BrokerState, config::StateConfig};
+use pointsman_core::{
+    Now,
+    cluster::health::BrokerState,
+    config::{Replication, StateConfig},
+};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Mutex, oneshot};
 
@@ -50,7 +55,9 @@ impl ReadinessWatch {
             let known = checks.chains.remove(&chain.id).filter(|known| known.line_up == line_up);
             let mut watched = known.unwrap_or_else(|| {
                 let memories = line_up.iter().map(|_| Arc::default()).collect();
-                Watched { line_up, since: now, memories, rounds: Rounds::default() }
+                let rehearsals =
+                    line_up.iter().skip(1).map(|name| (name.clone(), Default::default())).collect();
+                Watched { line_up, since: now, memories, rehearsals, rounds: Rounds::default() }
             });
             if now >= watched.since + SETTLE
                 && watched.rounds.is_due(now, config.interval)
@@ -96,6 +103,11 @@ impl ReadinessWatch {
                 }),
                 watched: watched.map_or(Duration::ZERO, |of| now.saturating_sub(of.since)),
                 round: watched.and_then(|of| of.rounds.last()),
+                rehearsals: watched
+                    .iter()
+                    .flat_map(|of| &of.rehearsals)
+                    .filter_map(|(name, shown)| Some((name.clone(), shown.borrow().clone()?)))
+                    .collect(),
             }
         };
         Evidence {
@@ -130,6 +142,13 @@ fn scope_of_round(reconciler: &Reconciler, chain: &Chain, watched: &Watched, now
         ))
     });
     let active = members.next()??;
+    let mut standbys: Vec<Member> = members.collect::<Option<_>>()?;
+    for (standby, (name, shown)) in standbys.iter_mut().zip(&watched.rehearsals) {
+        standby.rehearsals = (chain.replication == Replication::Asynchronous).then(|| Rehearsals {
+            shelf: Shelf::new(&reconciler.config.state, &of.name, [&active.config.name, name]),
+            shown: shown.clone(),
+        });
+    }
     let (served, replication) = (Arc::new(chain.served_by(&reconciler.context_of(chain))), chain.replication);
     let (routed, ends, groups) = (served.clone(), active.shared.ends.clone(), chain.handover.groups.clone());
     let clusters = reconciler.config.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.name));
@@ -137,7 +156,7 @@ fn scope_of_round(reconciler: &Reconciler, chain: &Chain, watched: &Watched, now
         now,
         config: reconciler.config.readiness,
         active,
-        standbys: members.collect::<Option<_>>()?,
+        standbys,
         is_passthrough: chain.passthrough.is_some(),
         forwards_logins: of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward),
         replication: chain.replication,
@@ -179,5 +198,6 @@ fn member_of_round(
         dialer: reconciler.around.dialer.of(&cluster.config.name),
         refresh: Box::new(move || look_up(&[])),
         memory: memory.clone(),
+        rehearsals: None,
     }
 }

@@ -28,6 +28,7 @@ impl Resource {
         match self {
             Self::Topic => reserved::is_topic(name),
             Self::Group => reserved::is_group(name),
+            Self::TransactionalId => reserved::is_of_rehearsal(name),
             _ => false,
         }
     }

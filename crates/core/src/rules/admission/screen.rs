@@ -51,9 +51,9 @@ pub(crate) fn concerns_response(key: ApiKey, of: &VirtualCluster) -> bool {
     match key.0 {
         // Metadata. A mesh makes its own list of topics.
         3 => of.routes.is_none(),
-        // OffsetFetch, ListGroups, DescribeLogDirs, ElectLeaders, ListPartitionReassignments, ConsumerGroupHeartbeat,
-        // ConsumerGroupDescribe, ListConfigResources, DescribeTopicPartitions, DescribeShareGroupOffsets.
-        9 | 16 | 35 | 43 | 46 | 68 | 69 | 74 | 75 | 90 => true,
+        // OffsetFetch, ListGroups, DescribeLogDirs, ElectLeaders, ListPartitionReassignments, ListTransactions,
+        // ConsumerGroupHeartbeat, ConsumerGroupDescribe, ListConfigResources, DescribeTopicPartitions, DescribeShareGroupOffsets.
+        9 | 16 | 35 | 43 | 46 | 66 | 68 | 69 | 74 | 75 | 90 => true,
         _ => false,
     }
 }
@@ -118,6 +118,7 @@ fn has_reserved_name(event: &Event, bytes: &[u8]) -> bool {
     text(event, bytes).is_some_and(|name| match event.field.entity {
         Entity::TopicName => reserved::is_topic(name),
         Entity::GroupId => reserved::is_group(name),
+        Entity::TransactionalId => reserved::is_of_rehearsal(name),
         _ => event.field.name == "ResourceName" && (reserved::is_topic(name) || reserved::is_group(name)),
     })
 }

@@ -47,6 +47,7 @@ cargo xtask drill day [options]
                           kill-instance        in a fleet: producers must work before the instance is back
                           busy, slow-broker    all cores are busy, or a broker runs a fifth of the time. No chain may move
                           idle                 a single instance closes no connection, and fails no login or request
+                          rehearse             with copy: pointsman rehearse must pass, and leave no topic
                           switch+FAULT         the fault strikes during the command: restart, crash, crash-blank, crash-stale,
                                                kill-leader, kill-member, kill-instance, pause-instance or lose-etcd
                           migrate+crash, reset+crash

@@ -50,6 +50,8 @@ pub(super) enum Event {
     SlowBroker,
     /// Nothing happens, so no connection may end.
     Idle,
+    /// `pointsman rehearse`, which no client may notice.
+    Rehearse,
     /// Links between sites fail, and heal.
     Cuts(Cuts),
     /// A command, and the fault that strikes while it runs.
@@ -72,7 +74,7 @@ pub(super) enum Change {
 }
 
 /// Each event with its name, and how often a round has it. Each loss brings its own return.
-const EVENTS: [(Event, &str, usize); 50] = [
+const EVENTS: [(Event, &str, usize); 51] = [
     (Event::Switch(0), "switch", 2),
     (Event::Switch(1), "switch-b", 1),
     (Event::Lose(0), "lose", 1),
@@ -106,6 +108,7 @@ const EVENTS: [(Event, &str, usize); 50] = [
     (Event::Busy, "busy", 0),
     (Event::SlowBroker, "slow-broker", 0),
     (Event::Idle, "idle", 0),
+    (Event::Rehearse, "rehearse", 0),
     (Event::During(&Event::Switch(0), &Event::Restart), "switch+restart", 0),
     (Event::During(&Event::Switch(0), &Event::Crash), "switch+crash", 0),
     (Event::During(&Event::Switch(0), &Event::CrashBlank), "switch+crash-blank", 0),
@@ -211,7 +214,7 @@ impl State {
             Event::Migrate | Event::Evacuate if self.is_evacuated => None,
             Event::Evacuate => Some(Self { is_evacuated: true, ..self }),
             Event::Switch(_) | Event::Migrate | Event::Reset | Event::StopEtcd => Some(self),
-            Event::CrashBlank | Event::CrashStale | Event::Seek => Some(self),
+            Event::CrashBlank | Event::CrashStale | Event::Seek | Event::Rehearse => Some(self),
             Event::Busy | Event::SlowBroker | Event::Idle | Event::Cuts(_) => Some(self),
         }
     }
@@ -258,6 +261,7 @@ impl Event {
             Self::Seek => !setup.is_control && !setup.is_secure,
             Self::KillMember => setup.has_peers,
             Self::Cuts(_) => setup.has_sites,
+            Self::Rehearse => setup.is_replicated,
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
             Self::Switch(0)
             | Self::Restart

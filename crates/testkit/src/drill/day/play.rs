@@ -296,6 +296,7 @@ impl<'a> Play<'a> {
             Event::Busy => self.without_move(|_, end| calm::occupy_cores(end)),
             Event::SlowBroker => self.without_move(Self::slow_broker),
             Event::Idle => self.idle(),
+            Event::Rehearse => self.without_move(|play, _| play.rehearse()),
             Event::During(command, fault) => {
                 self.pending_fault = Some(*fault);
                 self.perform(*command)

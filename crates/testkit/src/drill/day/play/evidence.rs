@@ -26,7 +26,7 @@ impl Play<'_> {
             Event::CrashBlank | Event::CrashStale | Event::KillInstance => (instance, None),
             Event::Busy | Event::SlowBroker | Event::KillMember => (promises::Event::Stall, None),
             // These excuse nothing. A command and its fault have noted themselves.
-            Event::Seek | Event::Idle | Event::During(..) => return done,
+            Event::Seek | Event::Idle | Event::Rehearse | Event::During(..) => return done,
             // The judge derives their incidents from the links.
             Event::Cuts(_) => return done,
             Event::LoseEtcd | Event::StopEtcd => (promises::Event::Etcd, None),

@@ -1,0 +1,144 @@
+//! The steps of a rehearsal in its report. Each has a deadline, and what it last waited for is the cause if that passes.
+
+use super::{
+    diary::Diary,
+    report::{Outcome, Report, Step, StepReport},
+};
+use crate::{kafka::Fault, state::rehearsals::Identity};
+use pointsman_core::limits::{REHEARSAL_STEP, REHEARSAL_STEPS};
+use std::time::Duration;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout_at},
+};
+use tokio_util::sync::CancellationToken;
+
+/// Time between two attempts.
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) struct Progress {
+    report: watch::Sender<Report>,
+    diary: Diary,
+    stop: CancellationToken,
+    deadline: Instant,
+}
+
+impl Progress {
+    pub(super) fn new(report: watch::Sender<Report>, diary: Diary, stop: CancellationToken) -> Self {
+        Self { report, diary, stop, deadline: Instant::now() + REHEARSAL_STEPS }
+    }
+
+    /// Runs a step before the clean-up. The error is the outcome of the rehearsal.
+    pub(super) fn step<T>(
+        &self,
+        step: Step,
+        work: impl Future<Output = Result<T, Fault>>,
+    ) -> impl Future<Output = Result<T, Outcome>> {
+        self.step_until(step, self.deadline.min(Instant::now() + REHEARSAL_STEP), Box::pin(work))
+    }
+
+    pub(super) async fn step_until<T>(
+        &self,
+        step: Step,
+        deadline: Instant,
+        work: impl Future<Output = Result<T, Fault>>,
+    ) -> Result<T, Outcome> {
+        let begun = Instant::now();
+        self.begin(step);
+        let failed = if step.is_evidence() { Outcome::Failed } else { Outcome::Incomplete };
+        let ended = tokio::select! {
+            ended = timeout_at(deadline, Box::pin(work)) => match ended {
+                Ok(ended) => ended.map_err(|fault| (failed, fault.words())),
+                Err(_) => Err((failed, self.overdue(begun.elapsed()))),
+            },
+            () = self.stop.cancelled(), if step != Step::CleanUp => Err((Outcome::Incomplete, "it was interrupted".into())),
+        };
+        self.finish(step, begun.elapsed(), ended.as_ref().err().cloned());
+        ended.map_err(|(outcome, _)| outcome)
+    }
+
+    fn begin(&self, step: Step) {
+        let words = step.words();
+        self.diary.take_warning();
+        self.report.send_modify(|report| {
+            // A step that has panicked has not ended.
+            for unfinished in report.steps.iter_mut().filter(|step| step.state == Outcome::Running) {
+                unfinished.state = Outcome::Incomplete;
+                unfinished.cause = Some("internal error: see the log".into());
+            }
+            report.steps.push(StepReport {
+                step: words.step,
+                title: words.title,
+                state: Outcome::Running,
+                elapsed_ms: None,
+                cause: None,
+                consequence: None,
+                remedy: None,
+            });
+        });
+    }
+
+    fn overdue(&self, elapsed: Duration) -> String {
+        let awaited = self.read(|report| report.steps.last()?.cause.clone()).map(|why| format!(": {why}"));
+        let warning = self.diary.take_warning().map(|line| format!("; the last warning was: {line}"));
+        let [awaited, warning] = [awaited, warning].map(Option::unwrap_or_default);
+        format!("it has not ended within {} s{awaited}{warning}", elapsed.as_secs())
+    }
+
+    fn finish(&self, step: Step, elapsed: Duration, failure: Option<(Outcome, String)>) {
+        self.report.send_modify(|report| {
+            let Some(last) = report.steps.last_mut() else { return };
+            (last.state, last.cause) = (Outcome::Passed, None);
+            last.elapsed_ms = elapsed.as_millis().try_into().ok();
+            let Some((outcome, cause)) = failure else { return };
+            // A cause can quote a broker.
+            (last.state, last.cause) = (outcome, Some(cause.replace(char::is_control, " ")));
+            if outcome == Outcome::Failed || !step.is_evidence() {
+                (last.consequence, last.remedy) = (Some(step.words().consequence), Some(step.words().remedy));
+            }
+            if report.log.is_empty() {
+                report.log = self.diary.lines();
+            }
+        });
+    }
+
+    /// Repeats an attempt until it succeeds, or has a lasting fault.
+    pub(super) async fn until<T>(
+        &self,
+        mut attempt: impl AsyncFnMut() -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        loop {
+            match Box::pin(attempt()).await {
+                Err(fault) if fault.is_transient() => self.wait_for(Some(fault.words())),
+                ended => {
+                    self.wait_for(None);
+                    return ended;
+                }
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Says what the present step waits for.
+    pub(super) fn wait_for(&self, what: Option<String>) {
+        self.report.send_modify(|report| {
+            report.steps.last_mut().into_iter().for_each(|step| step.cause.clone_from(&what))
+        });
+    }
+
+    pub(super) fn identify(&self, cluster: Identity) {
+        self.report.send_modify(|report| report.clusters.push(cluster));
+    }
+
+    pub(super) fn note(&self, note: String) {
+        self.report.send_modify(|report| report.notes.push(note));
+    }
+
+    pub(super) fn read<T>(&self, read: impl FnOnce(&Report) -> T) -> T {
+        read(&self.report.borrow())
+    }
+
+    pub(super) fn end(self, outcome: Outcome, is_stored: bool) {
+        self.report.send_modify(|report| (report.state, report.stored) = (outcome, is_stored));
+    }
+}
