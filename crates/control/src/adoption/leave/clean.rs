@@ -443,15 +443,30 @@ async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Re
         for ((group, commit), read) in due.into_iter().zip(counts) {
             let offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
             site.commit(group, &Commits::from([(log.clone(), Commit { offset, ..commit.clone() })])).await?;
+            // A standby's lower commit would outweigh one without a stamp.
+            let number = site.log(log).open().number(offset);
+            for standby in &site.chain.standbys {
+                site.chain.logs.note_missed(standby.id, group, Some(log.clone()), Some(number));
+            }
         }
     }
-    // A consumer without membership may have committed meanwhile, and would lose its position.
+    retried!(site, check_translated(site, topic, copies))
+}
+
+/// A consumer without membership may have committed meanwhile, and would lose its position. And a standby's lower commit counts until its
+/// correction is stored.
+async fn check_translated(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Result<(), Fault> {
     for group in stopped_groups(site, topic).await? {
-        if copies
-            .iter()
-            .any(|(log, copy)| group.positions.get(log).is_some_and(|at| at.direct.offset < start_of(copy)))
-        {
-            return Err(Fault::lasting(format!("group {:?} has committed meanwhile: stop it", group.name)));
+        for (log, copy) in copies {
+            let is_behind = |commit: &Commit| commit.offset < start_of(copy);
+            if !group.positions.get(log).is_some_and(|at| is_behind(&at.direct)) {
+                continue;
+            }
+            return Err(if site.committed(&group.name).await?.get(log).is_none_or(is_behind) {
+                Fault::lasting(format!("group {:?} has committed meanwhile: stop it", group.name))
+            } else {
+                Fault::transient(format!("a standby still has an older commit of group {:?}", group.name))
+            });
         }
     }
     Ok(())
