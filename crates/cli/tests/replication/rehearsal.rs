@@ -295,6 +295,24 @@ fn passes_with_each_standby(active: Dialect) {
 
 #[test]
 #[ignore = "needs minutes"]
+fn other_dialects_pass_or_are_told_what_they_lack() {
+    for (dialect, lacks) in [
+        (Dialect::MskExpress, None),
+        (Dialect::MskServerless, Some("does not offer DeleteRecords")),
+        (Dialect::WarpStream, Some("does not offer DeleteRecords")),
+    ] {
+        for (pair, kind) in [([Dialect::Kafka, dialect], KINDS[0]), ([dialect; 2], KINDS[1])] {
+            let failure = failure_on(pair, kind);
+
+            let is_named =
+                failure.as_ref().zip(lacks).is_some_and(|(failure, lacks)| failure.contains(lacks));
+            assert!(is_named || (failure.is_none() && lacks.is_none()), "{pair:?}, {kind}: {failure:?}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
 fn dialects_pass_behind_kafka() {
     passes_with_each_standby(Dialect::Kafka);
 }

@@ -110,6 +110,7 @@ pub(super) enum Step {
     Failback,
     Switch,
     Leave,
+    Recreate,
     CleanUp,
 }
 
@@ -218,6 +219,12 @@ impl Step {
                 "make clean copies for direct clients, as `pointsman leave` does",
                 "An outage is not affected. After a switch, `pointsman leave --clean` cannot prepare such a topic for direct readers.",
                 "Do not use `leave --clean` on this cluster: wait for retention instead. Add `--skip leave` to accept that.",
+            ],
+            Self::Recreate => [
+                "recreate",
+                "delete a topic directly, and create it again",
+                "After a switch, a topic that is created again without Pointsman gets its deleted records back from the standby.",
+                "Delete and create topics only through Pointsman.",
             ],
             Self::CleanUp => [
                 "clean_up",

@@ -21,7 +21,10 @@ use pointsman_core::{
     log::settings::{CLEANUP_POLICY, is_harmless, is_vital},
 };
 use std::{mem::take, sync::Arc, time::Duration};
-use tokio::{task::JoinSet, time::timeout};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
 const FIRST: usize = 0;
 const SECOND: usize = 1;
@@ -101,7 +104,7 @@ impl<'a> Script<'a> {
         if self.plan.plays(Part::Leave) {
             progress.step(Step::Leave, self.leave()).await?;
         }
-        Ok(())
+        progress.step(Step::Recreate, self.recreate()).await
     }
 
     async fn fill(&mut self) -> Result<(), Fault> {
@@ -279,6 +282,22 @@ impl<'a> Script<'a> {
             progress.until(continues).await?;
         }
         self.check_settings(SECOND).await
+    }
+
+    /// The new topic must not be taken for the old one after a loss of its records.
+    async fn recreate(&self) -> Result<(), Fault> {
+        let (site, progress) = (&self.sites[SECOND], self.progress);
+        let (topic, log) = (&self.topics[0], &self.logs[0]);
+        progress.until(async || site.delete_topics(|name| *name == *topic.name).await).await?;
+        progress.until(async || site.create(topic).await).await?;
+        self.stage.poll_topics(SECOND).await;
+        let records = async || progress.until(async || site.read(log).await).await;
+        records().await?;
+        sleep(2 * GRACE).await;
+        match records().await?.len() {
+            0 => Ok(()),
+            count => Err(Fault::lasting(format!("{count} deleted records are back in topic {}", topic.name))),
+        }
     }
 
     fn has_transaction_at_failover(&self) -> bool {

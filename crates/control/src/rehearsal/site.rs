@@ -159,7 +159,7 @@ impl Site {
         topics.and(progress.until(async || self.delete_groups().await).await)
     }
 
-    async fn delete_topics(&self, is_meant: impl Fn(&str) -> bool) -> Result<(), Fault> {
+    pub(super) async fn delete_topics(&self, is_meant: impl Fn(&str) -> bool) -> Result<(), Fault> {
         let (mut brokers, mut found) = (self.brokers().await?, None);
         let topology = brokers.side.cluster.topology.load();
         for topic in topology.topics.keys().filter(|topic| is_meant(topic)) {
