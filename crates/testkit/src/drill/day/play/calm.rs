@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use super::super::chain_status;
 use super::Play;
 use crate::{metrics::Metrics, process};
-use pointsman_core::access::reserved::is_of_rehearsal;
 
 /// The two parts of each cycle of a slow broker.
 const STOPPED: Duration = Duration::from_millis(400);
@@ -64,7 +63,7 @@ impl Play<'_> {
         }
         for cluster in &self.stage.chains[0] {
             let mut left = self.stage.kafka.admin()?.list_topics(&cluster.bootstrap())?;
-            left.retain(|topic| is_of_rehearsal(topic));
+            left.retain(|topic| topic.starts_with("__pointsman--rehearsal-"));
             if !left.is_empty() {
                 return Err(format!("{} still has {}", cluster.name(), left.join(", ")));
             }
