@@ -437,7 +437,12 @@ impl Setup {
     pub(crate) fn can_migrate(&self) -> bool {
         let is_possible = self.is_one_log || !self.has_standbys();
         // A migration needs topic ids.
-        self.chains.len() > 1 && is_possible && !self.dialects.contains(&Dialect::Redpanda)
+        // A target with unclean elections is refused, unless the source has them too.
+        let is_unclean = self.dialects.map(|dialect| dialect == Dialect::Msk);
+        self.chains.len() > 1
+            && is_possible
+            && !self.dialects.contains(&Dialect::Redpanda)
+            && is_unclean[0] == is_unclean[1]
     }
 
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {

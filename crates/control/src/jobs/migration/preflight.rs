@@ -7,14 +7,14 @@ use super::{
 };
 use pointsman_core::{
     config::{can_hold, refusals},
-    log::migration::Extent,
+    log::{migration::Extent, settings::UNCLEAN_ELECTION},
 };
 
 /// Settings that must not be lower on the target. −1 is no limit.
 const AT_LEAST: [&str; 4] = ["min.insync.replicas", "max.message.bytes", "retention.ms", "retention.bytes"];
 /// The same, for topics that are copied.
 const AT_LEAST_COPIED: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
-const EQUAL: [&str; 3] = ["unclean.leader.election.enable", "cleanup.policy", "message.timestamp.type"];
+const EQUAL: [&str; 2] = ["cleanup.policy", "message.timestamp.type"];
 
 /// Refuses a topic that would have no name on a renamed cluster.
 pub(super) fn check_names(topics: &Topics, cluster: &str) -> Result<(), Stop> {
@@ -49,7 +49,9 @@ pub(super) fn compare(source: &Settings, target: &Settings, copies: bool) -> Res
     let limit = |of: &Settings, name: &str| value(of, name).parse::<u64>().unwrap_or(u64::MAX);
     let lower = at_least(copies).filter(|name| limit(target, name) < limit(source, name));
     let other = EQUAL.into_iter().filter(|name| value(target, name) != value(source, name));
-    lower.chain(other).next().map_or(Ok(()), |name| {
+    let is_unclean = |of: &Settings| value(of, UNCLEAN_ELECTION) == "true";
+    let riskier = (is_unclean(target) && !is_unclean(source)).then_some(UNCLEAN_ELECTION);
+    lower.chain(riskier).chain(other).next().map_or(Ok(()), |name| {
         refuse(format!(
             "{name} is {} on the target, expected {}: change it there",
             value(target, name),
@@ -64,6 +66,7 @@ pub(super) fn inherited(source: &Settings, copies: bool) -> Vec<(String, String)
         (is_own && !name.ends_with("throttled.replicas"))
             || at_least(copies).any(|known| known == name)
             || EQUAL.contains(&name)
+            || name == UNCLEAN_ELECTION
     };
     let kept = source.iter().filter(|(name, (_, is_own))| is_kept(name, *is_own));
     kept.map(|(name, (value, _))| (name.clone(), value.clone())).collect()

@@ -8,14 +8,17 @@ use crate::{
         admin::{
             groups::{Commit, Commits},
             offsets::{END, Reader, START},
-            topics::{Metadata, NewTopic},
+            topics::{Metadata, NewTopic, is_refusal},
         },
     },
 };
 use pointsman_core::{
     TopicPartition,
     cluster::Cluster,
-    log::migration::Extent,
+    log::{
+        migration::Extent,
+        settings::{MIN_IN_SYNC, UNCLEAN_ELECTION},
+    },
     snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster, topic_ids::TopicIds},
     support::error,
 };
@@ -241,8 +244,15 @@ impl Requests {
         {
             replicas = replicas.max(wanted.parse().unwrap_or(0));
         }
-        let new = NewTopic { name: topic, partitions, replicas, settings, wait_ms: CREATION_MS };
-        self.admin().create(new, validate_only).await.map_err(|error| self.stop(error))
+        // A hosted cluster may refuse any value for these. Its own ones are compared later.
+        let mut plain = settings.clone();
+        plain.retain(|(name, _)| name != UNCLEAN_ELECTION && name != MIN_IN_SYNC);
+        let new = |settings| NewTopic { name: topic, partitions, replicas, settings, wait_ms: CREATION_MS };
+        let created = match self.admin().create(new(settings), validate_only).await {
+            Err(error) if is_refusal(&error) => self.admin().create(new(plain), validate_only).await,
+            created => created,
+        };
+        created.map_err(|error| self.stop(error))
     }
 
     /// What a group has committed of a topic, by partition.

@@ -359,7 +359,7 @@ impl Metadata {
 }
 
 /// Whether a cluster does not accept a topic or a setting. Vendors differ in the code.
-pub(super) fn is_refusal(error: &CallError) -> bool {
+pub(crate) fn is_refusal(error: &CallError) -> bool {
     matches!(error, CallError::Code { code: INVALID_CONFIG | INVALID_REQUEST | POLICY_VIOLATION, .. })
 }
 
