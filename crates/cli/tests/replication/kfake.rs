@@ -138,3 +138,15 @@ fn check_live_names_its_producer_ids() {
         "{printed}"
     );
 }
+
+#[test]
+#[ignore = "needs kfake"]
+fn a_rehearsal_names_its_producer_ids() {
+    let Some(clusters) = clusters("a_rehearsal_names_its_producer_ids") else { return };
+    let world = world_on(&clusters).start();
+
+    let output = world.program("rehearse").output().expect("the binary");
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.code() == Some(1) && printed.contains("only ids below 2^36"), "{printed}");
+}

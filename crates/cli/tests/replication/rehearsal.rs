@@ -273,12 +273,12 @@ fn every_instance_of_a_fleet_gets_the_result_of_a_rehearsal() {
 }
 
 /// The step that has failed, with its cause.
-fn failure_on(dialects: [Dialect; 2], kind: &str) -> Option<String> {
+fn failure_on(dialects: [Dialect; 2], kind: &str, options: &str) -> Option<String> {
     let world = World::with(2, |spec| {
         let dialect = dialects[usize::from(spec.name != "primary")];
         ClusterSpec { dialect, ..ClusterSpec::new(&spec.name, 3) }
     });
-    let (code, report) = rehearse(&started(world, kind), "");
+    let (code, report) = rehearse(&started(world, kind), options);
     let failed = element(&report["steps"], "state", "failed");
     assert!(code == 0 || failed.is_object(), "{dialects:?}, {kind}: {report:#}");
     (code != 0).then(|| {
@@ -289,26 +289,27 @@ fn failure_on(dialects: [Dialect; 2], kind: &str) -> Option<String> {
 fn passes_with_each_standby(active: Dialect) {
     let standbys = [Dialect::Kafka, Dialect::Redpanda, Dialect::ConfluentCloud, Dialect::Msk];
     let pairs = standbys.into_iter().flat_map(|standby| KINDS.map(|kind| ([active, standby], kind)));
-    let failures = Vec::from_iter(pairs.filter_map(|(pair, kind)| failure_on(pair, kind)));
+    let failures = Vec::from_iter(pairs.filter_map(|(pair, kind)| failure_on(pair, kind, "")));
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 #[test]
 #[ignore = "needs minutes"]
-fn other_dialects_pass_or_are_told_what_they_lack() {
-    for (dialect, lacks) in [
-        (Dialect::MskExpress, None),
-        (Dialect::MskServerless, Some("does not offer DeleteRecords")),
-        (Dialect::WarpStream, Some("does not offer DeleteRecords")),
-    ] {
-        for (pair, kind) in [([Dialect::Kafka, dialect], KINDS[0]), ([dialect; 2], KINDS[1])] {
-            let failure = failure_on(pair, kind);
+fn dialects_without_deletions_are_told_so_and_pass_without_leave() {
+    for dialect in [Dialect::MskServerless, Dialect::WarpStream] {
+        let failure = failure_on([Dialect::Kafka, dialect], KINDS[0], "").expect("a failure");
+        assert!(failure.contains("does not offer DeleteRecords"), "{failure}");
 
-            let is_named =
-                failure.as_ref().zip(lacks).is_some_and(|(failure, lacks)| failure.contains(lacks));
-            assert!(is_named || (failure.is_none() && lacks.is_none()), "{pair:?}, {kind}: {failure:?}");
+        for kind in KINDS {
+            assert_eq!(failure_on([dialect; 2], kind, "--skip leave"), None);
         }
     }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn dialects_pass_behind_msk_express() {
+    passes_with_each_standby(Dialect::MskExpress);
 }
 
 #[test]

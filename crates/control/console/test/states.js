@@ -147,3 +147,27 @@ test("the labels of a topic's offsets do not overlap at any width", async () => 
     await screenshot(`offsets-${width}`);
   }
 });
+
+test("the button begins a rehearsal, and the card shows its steps", async () => {
+  const session = await api(ADDRESS, "session");
+  await page.route("**/v1/session", (route) => route.fulfill({ json: { ...session, commands: true } }));
+  // Without a login a browser may give no command.
+  await page.route("**/rehearsal", async (route) => {
+    if (route.request().method() !== "POST") return route.continue();
+    await route.fulfill({ json: await api(ADDRESS, "virtual-clusters/main/rehearsal", route.request().postDataJSON()) });
+  });
+  await page.setViewportSize(DESKTOP);
+  await given();
+  const card = page.getByRole("region", { name: "Rehearsal of a failover to secondary" });
+  await shows(card, "No result is known.");
+
+  await control(page, "Rehearse…").click();
+  await page.getByLabel("Skip the clean copy of leave").check();
+  await control(page, "Rehearse").click();
+
+  await shows(card.getByRole("status"), "passed");
+  await shows(card, "make a planned switch", "remove the scratch topics and groups");
+  assert(!(await card.innerText()).includes("clean copies"));
+  await audit(page);
+  await screenshot("rehearsal");
+});

@@ -184,7 +184,7 @@ impl Witnesses {
         let partition = Struct::new().with("Index", 0).with("Records", batch);
         let topic = Struct::new().with("Name", self.topic).with("PartitionData", vec![partition]);
         let request = Struct::new().with("Acks", -1).with("TimeoutMs", 30_000).with("TopicData", vec![topic]);
-        let answer = connection.call(PRODUCE.0, PRODUCE.1, &request).await?;
+        let answer = connection.call_up_to(PRODUCE.0, PRODUCE.1, &request).await?;
         let mut partitions =
             answer.structs("Responses").flat_map(|topic| topic.structs("PartitionResponses"));
         let Some(written) = partitions.find(|partition| partition.i16("ErrorCode") == 0) else {
