@@ -223,12 +223,19 @@ async fn try_deletion(brokers: &mut Brokers, log: &TopicPartition) -> Result<(),
     side.ask(admin.delete_records(log, 0, ACKS_MS)).await
 }
 
-/// Ends a step that has appended nothing. A cluster that has refused to change a setting is not asked to restore it.
+/// Ends a step that has appended nothing. A leader may not show the lifted settings yet, so only a refusal lets one be left out.
 async fn undo(site: &mut Site<'_>, logs: &[TopicPartition], mut restore: Overrides) -> Result<(), Fault> {
     checkpoint::check_owned(site, logs).await?;
-    let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
-    restore.retain(|name, _| present.iter().any(|setting| setting.name == *name && !is_unlifted(setting)));
-    alter(site, &logs[0].0, &restore).await?;
+    match alter(site, &logs[0].0, &restore).await {
+        Err(refusal) if refusal.is_lasting() => {
+            let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
+            restore.retain(|name, _| {
+                present.iter().any(|setting| setting.name == *name && !is_unlifted(setting))
+            });
+            alter(site, &logs[0].0, &restore).await?;
+        }
+        restored => restored?,
+    }
     checkpoint::store(site, logs, |_| None).await
 }
 
