@@ -245,6 +245,32 @@ fn readiness_asks_for_a_rehearsal_on_other_brokers_than_apache_kafka() {
 }
 
 #[test]
+fn a_chain_without_a_journal_passes_without_an_open_transaction() {
+    let world = started(World::new(2).without_journal(), KINDS[0]);
+
+    let report = assert_passes(&world, "--skip leave");
+
+    assert!(report["notes"].to_string().contains("copy.journal: false"), "{report:#}");
+}
+
+#[test]
+fn a_coordinator_that_is_trusted_and_hides_group_offsets_fails_the_rehearsal() {
+    let world = started(World::new(2), KINDS[1]);
+    let _hidden = alter(&world.clusters[PRIMARY], ApiKey(65), |answer| {
+        for state in answer.structs_mut("TransactionStates") {
+            let mut topics = Vec::from_iter(state.structs("Topics").cloned());
+            topics.retain(|topic| topic.str("Topic") != "__consumer_offsets");
+            state.set("Topics", topics);
+        }
+    });
+
+    let (code, report) = rehearse(&world, "--skip leave");
+
+    let cause = element(&report["steps"], "state", "failed")["cause"].to_string();
+    assert!(code == 1 && cause.contains("committed without its group offsets"), "{report:#}");
+}
+
+#[test]
 fn a_tenant_rehearses_within_its_prefix() {
     let mut world = World::new(2);
     world.main =

@@ -49,6 +49,10 @@ impl Progress {
         let ended = tokio::select! {
             ended = timeout_at(deadline, Box::pin(work)) => match ended {
                 Ok(ended) => ended.map_err(|fault| (failed, fault.words())),
+                Err(_) if deadline == self.deadline => {
+                    let why = self.overdue(begun.elapsed());
+                    Err((Outcome::Incomplete, format!("the earlier steps have left too little time: {why}")))
+                }
                 Err(_) => Err((failed, self.overdue(begun.elapsed()))),
             },
             () = self.stop.cancelled(), if step != Step::CleanUp => Err((Outcome::Incomplete, "it was interrupted".into())),

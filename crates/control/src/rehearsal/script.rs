@@ -87,7 +87,8 @@ impl<'a> Script<'a> {
         let progress = self.progress;
         if self.plan.plays(Part::Transactions) && !self.plan.has_journal() {
             progress.note(
-                "with `copy.journal: false` a failover aborts transactions, so none was open at it".into(),
+                "with `copy.journal: false` not every transaction outlasts a move, so none was open at one"
+                    .into(),
             );
         }
         progress.step(Step::Write, self.fill()).await?;
@@ -155,7 +156,7 @@ impl<'a> Script<'a> {
         stage.cut(SECOND);
         progress.until(async || stage.has_quorum(SECOND, false).await).await?;
         self.write("plain", Promise::InPlace).await?;
-        if self.has_transaction_at_failover() {
+        if self.has_transaction_at_moves() {
             self.begin_transaction(Promise::InPlace).await?;
         }
         stage.restore(SECOND);
@@ -170,7 +171,7 @@ impl<'a> Script<'a> {
 
     async fn fail_over_in_sync(&mut self) -> Result<(), Fault> {
         let (stage, progress) = (self.stage, self.progress);
-        if self.has_transaction_at_failover() && self.open.is_none() {
+        if self.has_transaction_at_moves() && self.open.is_none() {
             self.begin_transaction(Promise::InPlace).await?;
         }
         self.write("plain", Promise::InPlace).await?;
@@ -184,7 +185,7 @@ impl<'a> Script<'a> {
     /// The standby misses the last records. The open transaction goes on if the journal has all of it, and is absent otherwise.
     async fn fail_over_behind(&mut self) -> Result<(), Fault> {
         let (stage, progress) = (self.stage, self.progress);
-        if self.has_transaction_at_failover() {
+        if self.has_transaction_at_moves() {
             self.begin_transaction(Promise::Late).await?;
             let is_in_journal = async || {
                 require(stage.copy(SECOND).await?.journal_bytes > 0, || {
@@ -228,7 +229,7 @@ impl<'a> Script<'a> {
     async fn move_to(&mut self, cluster: usize) -> Result<(), Fault> {
         let (stage, progress, topics) = (self.stage, self.progress, self.topics.len());
         progress.until(async || stage.follows(cluster, topics).await).await?;
-        if self.plan.plays(Part::Transactions) {
+        if self.has_transaction_at_moves() {
             self.begin_transaction(Promise::InPlace).await?;
         }
         let has_moved = async || {
@@ -300,7 +301,7 @@ impl<'a> Script<'a> {
         }
     }
 
-    fn has_transaction_at_failover(&self) -> bool {
+    fn has_transaction_at_moves(&self) -> bool {
         self.plan.plays(Part::Transactions) && self.plan.has_journal()
     }
 

@@ -17,7 +17,11 @@ use crate::{
 };
 use pointsman_core::{
     Now, TopicPartition,
-    cluster::{Cluster, complaints::GROUP_LOG, topology::TopologyCell},
+    cluster::{
+        Cluster,
+        complaints::{GROUP_LOG, TRANSACTION_LOG},
+        topology::TopologyCell,
+    },
     config::{Address, ClusterConfig},
     limits::{COPY_REQUEST, COPY_TIMEOUT, REHEARSAL_HEARTBEAT, REHEARSAL_SILENCE},
     log::settings::{CLEANUP_POLICY, RETENTION_MS},
@@ -153,8 +157,8 @@ impl Site {
 
     /// Removes all scratch groups and topics but the lock, and waits until the cluster lists none.
     pub(super) async fn sweep(&self, progress: &Progress) -> Result<(), Fault> {
-        // The only name that passes the prefix.
-        let is_scratch = |topic: &str| topic != LOCK && topic != GROUP_LOG;
+        // The coordinators' logs pass the prefix.
+        let is_scratch = |topic: &str| ![LOCK, GROUP_LOG, TRANSACTION_LOG].contains(&topic);
         let topics = progress.until(async || self.delete_topics(is_scratch).await).await;
         topics.and(progress.until(async || self.delete_groups().await).await)
     }

@@ -1,11 +1,11 @@
 //! The mapping between the names of clients and those on a cluster. Every name of a client comes back unchanged.
 
+use crate::cluster::complaints::{GROUP_LOG, TRANSACTION_LOG};
 use std::fmt;
 
 /// Marks a topic that has no name on the cluster, such as one of another route in a subscription. Kafka allows it in no topic.
 const ESCAPE: char = '!';
 const INTERNAL: &str = "__";
-const GROUP_LOG: &str = "__consumer_offsets";
 
 /// The prefixes of a route. At least one is not empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub(crate) enum Named {
 
 impl Renaming {
     /// Whether it is that of a route. A prefix that begins with `__` is that of a rehearsal on a whole cluster, which has to see
-    /// `__consumer_offsets` as the chain does: that shows whether a transaction has group offsets.
+    /// the coordinators' logs as the chain does: they show whether a transaction's group offsets are described.
     pub fn is_of_tenant(&self) -> bool {
         !self.add.starts_with(INTERNAL)
     }
@@ -44,7 +44,9 @@ impl Renaming {
             return Some(String::new());
         }
         match (direction, named) {
-            (_, Named::Topic) if name == GROUP_LOG && !self.is_of_tenant() => Some(name.into()),
+            (_, Named::Topic) if [GROUP_LOG, TRANSACTION_LOG].contains(&name) && !self.is_of_tenant() => {
+                Some(name.into())
+            }
             (Direction::ToCluster, Named::Topic) => Some(self.cluster_topic(name)),
             (Direction::ToClient, Named::Topic) => self.client_topic(name),
             (Direction::ToCluster, _) => Some([&self.add, name].concat()),
