@@ -129,7 +129,7 @@ fn no_application_notices_a_synchronous_rehearsal() {
 fn large_producer_ids_are_named_and_block_readiness_until_a_rehearsal_passes() {
     let mut world = started(World::new(2), KINDS[0]);
     let repair = alter(&world.clusters[SECONDARY], ApiKey::INIT_PRODUCER_ID, |answer| {
-        answer.set("ProducerId", 1_i64 << 62)
+        answer.set("ProducerId", 1_i64 << 62);
     });
 
     let (code, report) = rehearse(&world, "");

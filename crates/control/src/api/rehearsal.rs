@@ -20,6 +20,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::post,
 };
+use pointsman_core::observe::status::VirtualClusterStatus;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
@@ -54,8 +55,11 @@ async fn begin(
         return failure(StatusCode::NOT_FOUND, &format!("there is no virtual cluster {name:?}"));
     };
     let is_active = |clusters: &[Arc<str>], cluster: &str| {
-        let mut chains =
-            status.virtual_clusters.iter().filter(|own| own.name == of.name).flat_map(|own| own.chains());
+        let mut chains = status
+            .virtual_clusters
+            .iter()
+            .filter(|own| own.name == of.name)
+            .flat_map(VirtualClusterStatus::chains);
         chains.any(|(_, chain)| chain.chain == clusters && chain.active.as_deref() == Some(cluster))
     };
     let plan = match Plan::new(&config, of, &order, &is_active) {
@@ -87,10 +91,10 @@ async fn log_end(mut job: watch::Receiver<Report>) {
     let (virtual_cluster, Report { from, to, .. }) = (&*report.virtual_cluster, &*report);
     match (report.state, report.failure()) {
         (_, Some(why)) => {
-            tracing::warn!(virtual_cluster, "the rehearsal on {from} and {to} has failed at {why}")
+            tracing::warn!(virtual_cluster, "the rehearsal on {from} and {to} has failed at {why}");
         }
         (Outcome::Passed, _) => {
-            tracing::info!(virtual_cluster, "the rehearsal on {from} and {to} has passed")
+            tracing::info!(virtual_cluster, "the rehearsal on {from} and {to} has passed");
         }
         _ => tracing::info!(virtual_cluster, "the rehearsal on {from} and {to} has ended without a result"),
     }

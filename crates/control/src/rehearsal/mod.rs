@@ -77,7 +77,7 @@ async fn run(plan: &Plan, launch: Launch, progress: Progress) {
         match plan.shelf.store(&progress.read(result)).await {
             Ok(()) => is_stored = true,
             Err(why) => {
-                progress.note(format!("the result is not stored, so readiness does not know it: {why}"))
+                progress.note(format!("the result is not stored, so readiness does not know it: {why}"));
             }
         }
     }

@@ -126,7 +126,9 @@ impl Progress {
     /// Says what the present step waits for.
     pub(super) fn wait_for(&self, what: Option<String>) {
         self.report.send_modify(|report| {
-            report.steps.last_mut().into_iter().for_each(|step| step.cause.clone_from(&what))
+            if let Some(step) = report.steps.last_mut() {
+                step.cause = what;
+            }
         });
     }
 

@@ -1,11 +1,11 @@
 //! The mapping between the names of clients and those on a cluster. Every name of a client comes back unchanged.
 
-use crate::cluster::complaints::{GROUP_LOG, TRANSACTION_LOG};
 use std::fmt;
 
 /// Marks a topic that has no name on the cluster, such as one of another route in a subscription. Kafka allows it in no topic.
 const ESCAPE: char = '!';
 const INTERNAL: &str = "__";
+const COORDINATOR_LOGS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// The prefixes of a route. At least one is not empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl Renaming {
             return Some(String::new());
         }
         match (direction, named) {
-            (_, Named::Topic) if [GROUP_LOG, TRANSACTION_LOG].contains(&name) && !self.is_of_tenant() => {
+            (_, Named::Topic) if COORDINATOR_LOGS.contains(&name) && !self.is_of_tenant() => {
                 Some(name.into())
             }
             (Direction::ToCluster, Named::Topic) => Some(self.cluster_topic(name)),
