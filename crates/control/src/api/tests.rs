@@ -76,7 +76,10 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 }
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),
-                Request::Config(reply) => drop(reply),
+                Request::Config(reply) => {
+                    let config = pointsman_core::config::Config::parse(VALID, "pointsman.yaml", "".as_ref());
+                    drop(reply.send(config.expect("valid").into()));
+                }
             }
         }
     });
