@@ -446,6 +446,7 @@ fn written_lean_days_have_no_violation() {
         "new-topic-on-a-cluster-that-hangs",
         "batch-resent-to-a-topic-that-has-waited",
         "commit-for-a-topic-with-a-slow-copy",
+        "batch-resent-after-a-restart-in-an-outage",
         "first-batch-resent-after-a-restart",
         "transactions-meet-new-lanes",
         "offsets-without-a-member-while-a-cluster-joins",

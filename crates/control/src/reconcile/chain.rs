@@ -116,7 +116,11 @@ impl Chain {
         by_cause.extend(state.iter().flat_map(|s| &s.switches_by_cause));
         let one_log = (config.positions == Positions::OneLog).then(|| {
             let saved = state.and_then(|state| state.one_log.as_deref());
-            ChainLogs::new(saved, machine.active(), &clusters, now)
+            let mut logs = ChainLogs::new(saved, machine.active(), &clusters, now);
+            let home = saved.and_then(|saved| Some(saved.clusters.as_ref()?.home));
+            let fenced = state.map(|state| &state.failover).filter(|failover| failover.active.is_none());
+            logs.sync.served_before = home.zip(fenced.map(|failover| failover.term));
+            logs
         });
         let mut handover = Handover::new(state);
         state.inspect(|state| handover.commits.holders.restore_renewals(&state.failover.renewals));

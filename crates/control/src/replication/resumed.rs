@@ -25,6 +25,8 @@ pub(crate) enum Interlude {
     Unserved,
     /// Another one has. Only logs whose copy has never gone on here can end with such batches, in closed spans.
     Served,
+    /// This instance has started, so it remembers no batch.
+    Restart,
 }
 
 impl Resumed {
@@ -48,7 +50,8 @@ impl Resumed {
             let mut spans = Vec::from_iter(log.active_spans().copied());
             let uncopied = match interlude {
                 // This instance has missed a whole term, and with it the origins of the one before.
-                Interlude::Unserved if log.has_diverged() => 0,
+                Interlude::Unserved | Interlude::Restart if log.has_diverged() => 0,
+                Interlude::Restart => log.open().first,
                 Interlude::Unserved => standbys.iter().map(copied).min().unwrap_or(0).max(log.open().first),
                 Interlude::Served => {
                     spans.pop();

@@ -46,6 +46,8 @@ pub(crate) struct SyncSet {
     pub(crate) recent: Arc<RecentBatches>,
     /// The last term in which this instance has seen each cluster serve. It has then begun to read origins there.
     pub(crate) served: BTreeMap<ClusterId, u32>,
+    /// If this instance has started while no cluster was active: the one that had served last, and its term.
+    pub(crate) served_before: Option<(ClusterId, u32)>,
     pub(crate) waits: Arc<Waits>,
     pub(crate) clients: Arc<KnownClients>,
     pub(crate) transactional: Arc<TransactionalTopics>,

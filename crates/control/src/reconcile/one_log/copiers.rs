@@ -122,14 +122,21 @@ impl Chain {
         cx.around.tasks.spawn(reader.run());
     }
 
-    /// `None` unless this instance has seen that cluster serve before.
+    /// `None` unless this instance knows that the cluster has served before.
     fn resumed(&self, cx: &Context<'_>, active: &Side) -> Option<Resumed> {
         let (logs, former) = (self.one_log.as_ref()?, self.machine.term().checked_sub(1)?);
-        let served = logs.sync.served.get(&active.id).copied().filter(|term| *term < former)?;
+        let before =
+            logs.sync.served_before.filter(|(id, _)| *id == active.id && logs.sync.served.is_empty());
+        let served = logs.sync.served.get(&active.id).copied().or(before.map(|(_, term)| term));
+        let served = served.filter(|term| *term < former)?;
         let ids = [self.producers(cx, served)?.ids, self.producers(cx, former)?.ids];
         let standbys = Vec::from_iter(self.sides(cx).filter(|side| side.id != active.id));
         let was_last = logs.sync.served.values().all(|term| *term <= served);
-        let interlude = if was_last { Interlude::Unserved } else { Interlude::Served };
+        let interlude = match (before, was_last) {
+            (Some(_), _) => Interlude::Restart,
+            (None, true) => Interlude::Unserved,
+            (None, false) => Interlude::Served,
+        };
         Some(Resumed::new(ids, logs.logs(), (&standbys, interlude), &logs.sync.recent.first_numbers(served)))
     }
 
