@@ -7,8 +7,12 @@ use std::collections::BTreeSet;
 pub(super) const REPORT: &str = "POINTSMAN_UNKNOWN_FIELDS";
 /// Their tests and the test tools search any answer for what they need, so only the rest of these crates counts.
 const CRATES: [&str; 7] = ["cli", "control", "core", "net", "sandbox", "socket", "wire"];
-/// Functions that take structures of several kinds, by file. Elsewhere, ask with `Struct::has` first.
-const GENERIC: &[(&str, &[&str])] = &[];
+/// The functions that take structures of several kinds, as `file function`. Elsewhere, ask with `Struct::has` first.
+const GENERIC: &str = include_str!("generic_readers.txt");
+
+fn generic() -> impl Iterator<Item = (&'static str, &'static str)> {
+    GENERIC.lines().filter_map(|line| line.split_once(' '))
+}
 
 /// An error names each read in a report. `source` gives the text of a file.
 pub(super) fn check(report: &str, source: impl Fn(&str) -> String) -> Result<(), String> {
@@ -17,8 +21,7 @@ pub(super) fn check(report: &str, source: impl Fn(&str) -> String) -> Result<(),
         return Ok(());
     }
     Err(format!(
-        "fields that do not exist were read: correct the code, or list a function for several messages in {}\n{}",
-        file!(),
+        "fields that do not exist were read: correct the code, or list a function for several messages in xtask/src/ci/generic_readers.txt\n{}",
         Vec::from_iter(faults).join("\n")
     ))
 }
@@ -33,7 +36,7 @@ fn fault(read: &str, source: impl Fn(&str) -> String) -> Option<String> {
     let above = Vec::from_iter(text.lines().take(line.parse().ok()?));
     let is_test = above.windows(2).any(|pair| pair == ["#[cfg(test)]", "mod tests {"]);
     let function = above.iter().rev().find_map(|line| function(line)).unwrap_or_default();
-    let is_generic = GENERIC.iter().any(|(file, all)| *file == inner && all.contains(&function));
+    let is_generic = generic().any(|listed| listed == (inner, function));
     (!is_test && !is_generic)
         .then(|| format!("{place}: `{function}` reads {field:?}, which {structure} lacks"))
 }
@@ -62,8 +65,8 @@ mod tests {
         let expected =
             "crates/core/src/a.rs:2: `is_written` reads \"ErrorCode\", which ProduceResponse lacks";
         assert!(error.ends_with(expected), "{error}");
-        let (file, functions) = GENERIC[0];
-        assert_eq!(checked(file, 2, functions[0]), Ok(()));
+        let (file, listed) = generic().next().unwrap();
+        assert_eq!(checked(file, 2, listed), Ok(()));
         assert!(checked(file, 2, "is_written").is_err());
     }
 
@@ -76,11 +79,9 @@ mod tests {
 
     #[test]
     fn every_listed_function_exists() {
-        for (file, functions) in GENERIC {
+        for (file, name) in generic() {
             let text = std::fs::read_to_string(tidy::root().join("crates").join(file)).unwrap();
-            for name in *functions {
-                assert!(text.lines().any(|line| function(line) == Some(name)), "{file} lacks `{name}`");
-            }
+            assert!(text.lines().any(|line| function(line) == Some(name)), "{file} lacks `{name}`");
         }
     }
 }
