@@ -250,8 +250,9 @@ async fn a_fleet_starts_on_its_stored_keys() {
             [&now["active"], &now["switches_total"]],
             [&before["failover"]["active"], &before["switches_total"]]
         );
-        has_fields(&json(include_str!("e3186e68/admin/status-fleet.json"))["fleet"], &status["fleet"])
-            .expect("the same fields");
+        // Its votes reach etcd after it has begun to serve.
+        let released = json(include_str!("e3186e68/admin/status-fleet.json"));
+        proxy.until(|| has_fields(&released["fleet"], &serving_status(&proxy)["fleet"]));
     }
 }
 
