@@ -17,11 +17,17 @@ data:
         - kafka-a0:9092
         - kafka-a1:9092
         - kafka-a2:9092
+        health:
+          edge_interval: 250ms
+          unhealthy_after: 32
       secondary:
         bootstrap_servers:
         - kafka-b0:9092
         - kafka-b1:9092
         - kafka-b2:9092
+        health:
+          edge_interval: 250ms
+          unhealthy_after: 32
     metrics:
       listen: '[::]:9902'
     state:
@@ -32,7 +38,10 @@ data:
         chain:
         - primary
         - secondary
+        failover:
+          unavailable_after: 20s
         listen: 0.0.0.0:9092-9094
+        replication: asynchronous
 
 ---
 apiVersion: v1
@@ -106,7 +115,7 @@ spec:
         app.kubernetes.io/name: pointsman
         app.kubernetes.io/instance: kafka
       annotations:
-        checksum/config: 3967e91c631018996ff65dfb4220aaf3e5cb6f0c10ce53f7cc62f2b5c5bd1b7b
+        checksum/config: c8a096263e36624de4929928cf58a997bf5e63496617f2b7e117b9fe55cb13e3
         kubectl.kubernetes.io/default-container: pointsman
     spec:
       automountServiceAccountToken: false

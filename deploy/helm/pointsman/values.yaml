@@ -5,7 +5,7 @@ config: {}
 #    primary:   { bootstrap_servers: [kafka-a0:9092, kafka-a1:9092, kafka-a2:9092] }
 #    secondary: { bootstrap_servers: [kafka-b0:9092, kafka-b1:9092, kafka-b2:9092] }
 #  virtual_clusters:
-#    main: { listen: 0.0.0.0:9092-9096, advertise: kafka.example.com, chain: [primary, secondary] }
+#    main: { listen: 0.0.0.0:9092-9096, advertise: kafka.example.com, chain: [primary, secondary], replication: asynchronous }
 
 # Secrets with certificates, keys and passwords. Each is mounted at /etc/pointsman/secrets/NAME.
 secrets: []
@@ -17,12 +17,14 @@ replicas: 1
 # A Deployment whose pods decide as one, with their state in your etcd: docs/guide/fleet.md.
 fleet:
   enabled: false
-  etcd: {}                    # as `state.etcd`, e.g. { endpoints: [etcd-0.etcd:2379] }
+  etcd: {}                    # as `state.etcd`, e.g. { endpoints: [etcd-0.etcd:2379] }; empty: `config.state` has it
   decide: majority            # or leader
-  onStateLoss: serve          # or fence
+  onStateLoss: ""             # fence or serve; empty: fence with replication or one log, and otherwise serve
   peerPort: 9903              # the pods talk to each other here; 0: they do not
   failsafeTimeout: 1h         # with fence: how long they serve without etcd, see docs/guide/failsafe.md
-  # Opens the peer port to these pods only, and the ports of clients and metrics to `from`. It closes all others.
+  # An upgrade stops each old pod only while `pointsman readiness` says ready: docs/guide/kubernetes.md.
+  waitForProtection: false
+  # Opens the peer port to these pods only, and the ports of clients, metrics and the console to `from`. It closes all others.
   networkPolicy:
     enabled: false
     from: []                  # as in a NetworkPolicy; empty: everybody
@@ -43,6 +45,18 @@ service:
   loadBalancerClass: ""
   loadBalancerSourceRanges: []
   externalTrafficPolicy: ""
+
+# A Service for the console and the admin API. It needs `listen` and `users_file` in `config.admin`.
+console:
+  enabled: false
+  type: ClusterIP             # or LoadBalancer, NodePort
+  annotations: {}
+
+# Pointsman does not use the API of Kubernetes, so the account has no role and no token.
+serviceAccount:
+  create: false
+  name: ""                    # empty: the name of the release with `create`, and otherwise the namespace's default account
+  annotations: {}
 
 # A route of the Gateway API that passes TLS on, by server name.
 tlsRoute:

@@ -8,10 +8,12 @@ config:
   clusters:
     primary:
       bootstrap_servers: [kafka-a0:9093, kafka-a1:9093, kafka-a2:9093]
+      health: { unhealthy_after: 32, edge_interval: 250ms }
       tls: {}
       sasl: { mechanism: SCRAM-SHA-512, username: pointsman, password: { env: PRIMARY_PASSWORD } }
     secondary:
       bootstrap_servers: [kafka-b0:9093, kafka-b1:9093, kafka-b2:9093]
+      health: { unhealthy_after: 32, edge_interval: 250ms }
       tls: {}
       sasl: { mechanism: SCRAM-SHA-512, username: pointsman, password: { env: SECONDARY_PASSWORD } }
   virtual_clusters:
@@ -19,6 +21,8 @@ config:
       listen: 0.0.0.0:9093
       advertise: "b{slot}.kafka.example.com"
       chain: [primary, secondary]
+      replication: asynchronous
+      failover: { unavailable_after: 20s }
       tls:
         cert_file: /etc/pointsman/secrets/kafka-tls/tls.crt
         key_file: /etc/pointsman/secrets/kafka-tls/tls.key

@@ -16,11 +16,22 @@ spec:
         - podSelector:
             matchLabels: {{- include "pointsman.selector" $ | nindent 14 }}
     {{- end }}
+    {{- if .Values.fleet.waitForProtection }}
+    # A new pod asks the others whether a failover would work.
+    - ports:
+        - port: 9902
+      from:
+        - podSelector:
+            matchLabels: {{- include "pointsman.selector" . | nindent 14 }}
+    {{- end }}
     - ports:
         {{- range include "pointsman.ports" . | fromJsonArray }}
         - port: {{ . }}
         {{- end }}
         - port: 9902
+        {{- with include "pointsman.consolePort" . }}
+        - port: {{ . }}
+        {{- end }}
       {{- with .Values.fleet.networkPolicy.from }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -50,3 +50,43 @@ spec:
     - name: metrics
       port: 9902
       targetPort: metrics
+{{- if and .Values.fleet.enabled .Values.fleet.waitForProtection }}
+---
+# Its name has an address for each pod that serves clients. A new pod counts them.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "pointsman.name" . }}-serving
+  labels: {{- include "pointsman.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  selector: {{- include "pointsman.selector" . | nindent 4 }}
+  ports:
+    - name: metrics
+      port: 9902
+      targetPort: metrics
+{{- end }}
+{{- with include "pointsman.consolePort" . }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "pointsman.name" $ }}-console
+  labels:
+    {{- include "pointsman.labels" $ | nindent 4 }}
+    app.kubernetes.io/component: console
+  {{- with $.Values.console.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ $.Values.console.type | default "ClusterIP" }}
+  selector: {{- include "pointsman.selector" $ | nindent 4 }}
+  # Operators need it most when no cluster serves.
+  publishNotReadyAddresses: true
+  # Plots and time lines are those of one pod.
+  sessionAffinity: ClientIP
+  ports:
+    - name: console
+      port: {{ . }}
+      targetPort: console
+{{- end }}

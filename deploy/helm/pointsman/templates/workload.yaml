@@ -41,9 +41,12 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
+      {{- with include "pointsman.serviceAccount" . }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       automountServiceAccountToken: false
       # The wait before the end, 10 s for requests in flight, and some to store the state.
-      terminationGracePeriodSeconds: {{ add .Values.preStopSeconds 20 }}
+      terminationGracePeriodSeconds: {{ include "pointsman.grace" . }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -83,10 +86,22 @@ spec:
             - name: peers
               containerPort: {{ . }}
             {{- end }}
+            {{- with include "pointsman.consolePort" . }}
+            - name: console
+              containerPort: {{ . }}
+            {{- end }}
           startupProbe:
+            {{- if and $fleet .Values.fleet.waitForProtection }}
+            exec: { command: [bash, /etc/pointsman/config/wait-for-protection.sh] }
+            periodSeconds: 2
+            timeoutSeconds: 30
+            # After an hour or more the container restarts, and waits again. It has no clients.
+            failureThreshold: 1800
+            {{- else }}
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 1
             failureThreshold: 60
+            {{- end }}
           livenessProbe:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 10
