@@ -74,6 +74,14 @@ pub(crate) struct InitArgs {
     /// Write a fleet, with its state at these endpoints of etcd
     #[arg(long, value_name = "URL,...", value_delimiter = ',', help_heading = FLEET)]
     pub(crate) etcd: Vec<String>,
+    /// Also write the values of the Helm chart, beside the file and with `-values` in its name
+    #[arg(
+        long,
+        requires_all = ["etcd", "advertise"],
+        conflicts_with_all = ["peer_listen", "admin_listen"],
+        help_heading = FLEET
+    )]
+    pub(crate) helm: bool,
     /// Where instances talk to each other [default: port 9903 on the interface for clients]
     #[arg(long, value_name = "IP:PORT", requires = "etcd", help_heading = FLEET)]
     pub(crate) peer_listen: Option<SocketAddr>,

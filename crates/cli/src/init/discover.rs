@@ -38,7 +38,9 @@ pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<S
     name_brokers(&mut draft.clusters[1], &secondary);
     let count =
         u16::try_from(primary.brokers.len().max(secondary.brokers.len())).unwrap_or(MOST).clamp(1, MOST);
-    draft.listen = (draft.args.listen.map_or_else(|| free_ports(draft.listen.0, count), Ok)?, count);
+    // In a pod all ports are free.
+    let is_fixed = draft.args.listen.is_some() || draft.args.helm;
+    draft.listen = (if is_fixed { draft.listen.0 } else { free_ports(draft.listen.0, count)? }, count);
     let both =
         primary.topics.keys().filter(|topic| secondary.topics.contains_key(*topic) && !is_internal(topic));
     draft.excluded = both

@@ -6,6 +6,7 @@ mod access;
 mod direct;
 mod discover;
 mod draft;
+mod helm;
 mod jaas;
 mod jks;
 mod origin;
@@ -34,7 +35,7 @@ use trial::Trial;
 const FIRST_PORT: u16 = 9092;
 
 pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Error> {
-    let written = write(args).map_err(|why| format!("{why}\nnothing was written"))?;
+    let (written, install) = write(args).map_err(|why| format!("{why}\nnothing was written"))?;
     say(&written)?;
     let (config, summary) = check::check(&args.output).map_err(Error::Uncertain)?;
     say(&summary)?;
@@ -48,16 +49,27 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Error> {
             "the file is written, but the check above has found faults; fix them, and run `pointsman check -c {file} --live`"
         )));
     }
+    if let Some(commands) = install {
+        return say(&format!(
+            "\nNext:\n{commands}  kubectl exec deploy/kafka-pointsman -- pointsman readiness --wait 1m\n{}",
+            bootstrap_line(&config)
+        ));
+    }
     let place = if args.etcd.is_empty() { "" } else { ", with these files on each machine of the fleet" };
-    let (admin, slots) = (args.admin_listen, config.virtual_clusters[0].slot_addresses());
-    let servers = Vec::from_iter(slots.iter().take(3).map(ToString::to_string)).join(",");
+    let (admin, clients) = (args.admin_listen, bootstrap_line(&config));
     say(&format!(
-        "\nNext{place}:\n  pointsman run -c {file}\n  pointsman readiness --admin {admin} --wait 1m\n  pointsman rehearse --admin {admin}\nClients use bootstrap.servers={servers}\n"
+        "\nNext{place}:\n  pointsman run -c {file}\n  pointsman readiness --admin {admin} --wait 1m\n  pointsman rehearse --admin {admin}\n{clients}"
     ))
 }
 
-/// Returns a line for each new file and each warning.
-fn write(args: &InitArgs) -> Result<String, String> {
+fn bootstrap_line(config: &Config) -> String {
+    let slots = config.virtual_clusters[0].slot_addresses();
+    let servers = Vec::from_iter(slots.iter().take(3).map(ToString::to_string)).join(",");
+    format!("Clients use bootstrap.servers={servers}\n")
+}
+
+/// Returns a line for each new file and each warning, and with `--helm` the commands that install the chart.
+fn write(args: &InitArgs) -> Result<(String, Option<String>), String> {
     let name =
         args.output.file_name().and_then(OsStr::to_str).ok_or("--output must name a file, in UTF-8")?;
     let directory = args.output.parent().unwrap_or(Path::new(""));
@@ -66,6 +78,8 @@ fn write(args: &InitArgs) -> Result<String, String> {
     let mut paths = Vec::from_iter(
         [name].into_iter().chain(files.iter().map(|file| &*file.name)).map(|name| directory.join(name)),
     );
+    let values_name = format!("{stem}-values.yaml");
+    paths.extend(args.helm.then(|| directory.join(&values_name)));
     let acls_name = format!("{stem}-acls.yaml");
     let acls_path =
         (args.users_file.is_some() && args.acls_file.is_none()).then(|| directory.join(&acls_name));
@@ -75,7 +89,7 @@ fn write(args: &InitArgs) -> Result<String, String> {
             path.display()
         ));
     }
-    let warnings = until_signal(async {
+    let mut warnings = until_signal(async {
         let trial = Trial::new(directory, &files)?;
         let config = trial.load(&draft)?;
         check_entrance(args, &config)?;
@@ -84,11 +98,19 @@ fn write(args: &InitArgs) -> Result<String, String> {
         trial.add(draft.acls.as_slice())?;
         trial.load(&draft).map(|_| warnings + &terms)
     })?;
-    files.push(File::public(name.to_owned(), draft.text()?));
+    let (text, mut install) = (draft.text()?, None);
+    if args.helm {
+        let values = helm::Values::new(&text, &directory.join(&values_name))?;
+        files.push(File::public(values_name, values.text));
+        warnings += &values.warnings;
+        install = Some(values.commands);
+    }
+    files.push(File::public(name.to_owned(), text));
     paths.extend(acls_path.filter(|_| draft.acls.is_some()));
     files.extend(draft.acls);
     output::write(directory, &files, false)?;
-    Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).chain([copies, warnings]).collect())
+    let lines = paths.iter().map(|path| format!("wrote {}\n", path.display()));
+    Ok((lines.chain([copies, warnings]).collect(), install))
 }
 
 /// The draft with the given addresses, the files that it refers to, and a line for each of them that is a copy.
