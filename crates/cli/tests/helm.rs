@@ -1,21 +1,33 @@
 //! The Helm chart: Kubernetes takes what it renders, and Pointsman the configuration in it. Without Helm these are skipped.
 
+mod api_server;
+mod pods;
+
 use crate::support::{
     BINARY, Scratch,
     files::{get, read, root, text},
+    ground,
+    security::pointsman,
 };
 use pointsman_core::config::yaml;
-use pointsman_testkit::{process::run, skip::skipped, tools};
+use pointsman_testkit::{etcd::etcd_or_skip, process::run, security::PASSWORD, skip::skipped, tools};
 use std::{
     fs,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
 };
+use tokio::task::block_in_place;
 
 /// Sets of values, each for another way to Pointsman.
-const EXAMPLES: [&str; 6] = ["inside", "load-balancer", "node-port", "tls-route", "monitored", "fleet"];
+const EXAMPLES: [&str; 7] =
+    ["inside", "load-balancer", "node-port", "tls-route", "monitored", "console", "fleet"];
 /// What the manifests for those without Helm are made of.
 const PLAIN: &str = "load-balancer";
+/// Values that name nothing but what is required.
+const LEAST: &str = "config:\n  clusters: { a: { bootstrap_servers: [a:9092] }, b: { bootstrap_servers: [b:9092] } }\n  \
+                     virtual_clusters: { main: { listen: 0.0.0.0:9092, advertise: kafka.example.com, chain: [a, b] } }\n";
+const FLEET: &str = "fleet.enabled=true,fleet.etcd.endpoints={etcd:2379}";
 
 struct Chart(PathBuf);
 
@@ -25,46 +37,79 @@ impl Chart {
         tools::helm().map(Self).map_err(|why| skipped(test, &why)).ok()
     }
 
+    /// `verb`: such as `template` or `install`.
+    fn command(&self, verb: &str, values: &Path, set: &[&str]) -> Command {
+        let mut helm = Command::new(&self.0);
+        helm.args([verb, "kafka"]).arg(root().join("deploy/helm/pointsman")).arg("-f").arg(values);
+        helm.args(set.iter().flat_map(|value| ["--set", *value]));
+        helm
+    }
+
     /// Renders the chart with an example, and these settings.
     fn render(&self, example: &str, set: &[&str]) -> Result<String, String> {
-        let chart = root().join("deploy/helm/pointsman");
-        let mut helm = Command::new(&self.0);
-        helm.args(["template", "kafka"]).arg(&chart);
-        helm.arg("-f").arg(chart.join(format!("examples/{example}.yaml")));
-        run(example, helm.args(set.iter().flat_map(|value| ["--set", *value])))
+        run(example, &mut self.command("template", &example_file(example), set))
+    }
+
+    fn render_values(&self, values: &str, set: &[&str], scratch: &Scratch) -> String {
+        let file = scratch.0.join("values.yaml");
+        fs::write(&file, values).expect("a writable directory");
+        run("helm template", &mut self.command("template", &file, set)).unwrap_or_else(|e| panic!("{e}"))
     }
 }
 
-/// The configuration in a ConfigMap, with its files where this test has them.
-fn configuration(manifests: &str, scratch: &Path) -> PathBuf {
+fn example_file(example: &str) -> PathBuf {
+    root().join(format!("deploy/helm/pointsman/examples/{example}.yaml"))
+}
+
+/// A file of the ConfigMap, with the pod's directories where this test has them.
+fn mounted(manifests: &str, name: &str, secrets: &Path, state: &Path) -> String {
     let map =
         manifests.split("\n---\n").find(|part| part.contains("\n  pointsman.yaml: |")).expect("a ConfigMap");
     let map = yaml::parse(map).expect("YAML").expect("a document");
-    let place = scratch.display().to_string();
-    let config = text(get(get(&map, "data"), "pointsman.yaml"))
-        .replace("/etc/pointsman/secrets", &place)
-        .replace("/var/lib/pointsman", &place);
-    let file = scratch.join("pointsman.yaml");
-    fs::write(&file, config).expect("a writable directory");
-    file
+    text(get(get(&map, "data"), name))
+        .replace("/etc/pointsman/secrets", &secrets.display().to_string())
+        .replace("/var/lib/pointsman", &state.display().to_string())
 }
 
-/// The secrets that an example names, made as its comments say.
-fn make_secrets(scratch: &Path) {
-    let tls = scratch.join("kafka-tls");
-    let certs =
-        ["certs", "--broker", "tls", "--proxy", "*.kafka.example.com", "--proxy", "kafka.example.com", "-o"];
-    run("certs", Command::new(BINARY).args(certs).arg(&tls)).expect("certificates");
-    fs::rename(tls.join("tls.pem"), tls.join("tls.crt")).expect("a certificate");
-    let (password, users) = (scratch.join("password"), scratch.join("kafka-users"));
-    fs::create_dir(&users).expect("a directory");
-    fs::write(&password, "a password for a test\n").expect("a file");
-    let mut add = Command::new(BINARY);
-    add.args(["users", "add", "billing", "-f"])
-        .arg(users.join("users.scram"))
-        .arg("--password-file")
-        .arg(password);
-    run("users", &mut add).expect("a user");
+/// What `check` says about the rendered configuration. It must have no fault and no warning.
+#[track_caller]
+fn checked(manifests: &str, scratch: &Scratch) -> String {
+    let (file, config) =
+        (scratch.0.join("rendered.yaml"), mounted(manifests, "pointsman.yaml", &scratch.0, &scratch.0));
+    fs::write(&file, &config).expect("a writable directory");
+    let mut check = Command::new(BINARY);
+    check.arg("check").arg("-c").arg(file);
+    check.env("PRIMARY_PASSWORD", "x").env("SECONDARY_PASSWORD", "y").env("POINTSMAN_POD_IP", "::1");
+    let summary = run("check", &mut check).unwrap_or_else(|e| panic!("{e}\n{config}"));
+    assert!(!summary.contains("warning"), "{summary}\n{config}");
+    summary
+}
+
+/// The secrets that the examples name, made as their comments say. `certs/` has the CA, and a keystore for brokers.
+fn make_secrets(scratch: &Scratch) {
+    let command = |line: &str, input: &str| pointsman(scratch, &Vec::from_iter(line.split(' ')), input);
+    let names = ["*.kafka.example.com", "kafka.example.com", "kafka-pointsman.default.svc", "localhost"];
+    command(&format!("certs --broker 127.0.0.1 --proxy {}", names.join(" --proxy ")), "");
+    for secret in ["kafka-tls", "kafka-users", "kafka-clusters", "kafka-console"] {
+        fs::create_dir(scratch.0.join(secret)).expect("a directory");
+    }
+    for secret in ["kafka-tls", "kafka-console"] {
+        for (from, to) in [("127.0.0.1.pem", "tls.crt"), ("127.0.0.1.key", "tls.key")] {
+            fs::copy(scratch.0.join("certs").join(from), scratch.0.join(secret).join(to)).expect(from);
+        }
+    }
+    command("users add billing -f kafka-users/users.scram", PASSWORD);
+    command("admins add alice --role operator -f kafka-console/admin.users", PASSWORD);
+    let acls = "- { allow: User:billing, operations: [READ, WRITE], topic: orders }\n";
+    for (name, content) in [
+        ("kafka-users/acls.yaml", acls),
+        ("kafka-clusters/primary", PASSWORD),
+        ("kafka-clusters/secondary", PASSWORD),
+    ] {
+        let file = scratch.0.join(name);
+        fs::write(&file, content).expect("a writable directory");
+        fs::set_permissions(file, fs::Permissions::from_mode(0o440)).expect(name);
+    }
 }
 
 #[test]
@@ -74,7 +119,7 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
     let Some(chart) = Chart::new(test) else { return };
     let schemas = tools::Schemas::install().map_err(|why| skipped(test, &format!("no schemas: {why}"))).ok();
     let scratch = Scratch::new();
-    make_secrets(&scratch.0);
+    make_secrets(&scratch);
     let mut files = Vec::new();
     for example in EXAMPLES {
         let manifests = chart.render(example, &[]).unwrap_or_else(|e| panic!("{e}"));
@@ -82,10 +127,7 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
         fs::write(&file, &manifests).expect("a writable directory");
         files.push(file);
 
-        let mut check = Command::new(BINARY);
-        check.arg("check").arg("-c").arg(configuration(&manifests, &scratch.0));
-        check.env("PRIMARY_PASSWORD", "x").env("SECONDARY_PASSWORD", "y").env("POINTSMAN_POD_IP", "::1");
-        let summary = run("check", &mut check).unwrap_or_else(|e| panic!("{example}: {e}"));
+        let summary = checked(&manifests, &scratch);
         let of_fleet = [
             "kind: Deployment",
             "kind: PodDisruptionBudget",
@@ -94,9 +136,16 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
             "peer_listen",
             "containerPort: 9903",
             "kind: NetworkPolicy",
+            "kind: ServiceAccount",
+            "serviceAccountName: kafka-pointsman",
+            "name: kafka-pointsman-serving",
+            "command: [bash, /etc/pointsman/config/wait-for-protection.sh]",
         ];
-        assert_eq!(of_fleet.map(|words| manifests.contains(words)), [example == "fleet"; 7], "{example}");
-        assert!(!summary.contains("warning"), "{example}: {summary}");
+        assert_eq!(of_fleet.map(|words| manifests.contains(words)), [example == "fleet"; 11], "{example}");
+        assert_eq!(manifests.contains("name: kafka-pointsman-console"), example == "console", "{example}");
+        let mut with_standby =
+            summary.lines().filter(|line| line.starts_with("    chain ") && line.contains('→'));
+        assert!(with_standby.all(|line| line.contains("replication asynchronous")), "{example}: {summary}");
         assert!(summary.contains("metrics and probes on [::]:9902"), "{example}: {summary}");
     }
     if let Some(schemas) = schemas {
@@ -116,9 +165,89 @@ fn the_chart_refuses_what_cannot_work() {
         ("config.virtual_clusters.main.listen=9092", "listen"),
         ("config.virtual_clusters=null", "virtual_clusters"),
         ("tlsRoute.enabled=true", "tlsRoute"),
+        ("config.state.etcd.endpoints={etcd:2379}", "set fleet.enabled: true"),
+        ("fleet.enabled=true,fleet.etcd.endpoints={etcd:2379},fleet.onStateLoss=serve", "write fence"),
+        ("console.enabled=true", "config.admin.users_file"),
+        ("console.enabled=true,config.admin.users_file=u,config.admin.listen=127.0.0.1:9901", "0.0.0.0:9901"),
     ] {
         let error = chart.render("inside", &[set]).expect_err(set);
         assert!(error.contains(expected), "{set}: {error}");
+    }
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn a_fleet_fences_by_default_only_where_it_has_to() {
+    let Some(chart) = Chart::new("a_fleet_fences_by_default_only_where_it_has_to") else { return };
+    let scratch = Scratch::new();
+    for (key, expected) in [
+        ("replication=none", "serve"),
+        ("replication=asynchronous", "fence"),
+        ("replication=synchronous", "fence"),
+    ] {
+        let set = format!("config.virtual_clusters.main.{key}");
+
+        let summary = checked(&chart.render_values(LEAST, &[FLEET, &set], &scratch), &scratch);
+
+        assert!(summary.contains(&format!("on_state_loss: {expected}")), "{key}: {summary}");
+    }
+}
+
+/// The default account may have pull secrets, and an image of one's own may lack the probe's shell.
+#[test]
+#[ignore = "needs Helm"]
+fn pods_get_an_account_and_wait_for_protection_only_on_request() {
+    let Some(chart) = Chart::new("pods_get_an_account_and_wait_for_protection_only_on_request") else {
+        return;
+    };
+
+    let manifests = chart.render_values(LEAST, &[FLEET], &Scratch::new());
+
+    assert!(
+        !manifests.contains("serviceAccountName") && !manifests.contains("command: [bash"),
+        "{manifests}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Helm and etcd"]
+async fn the_values_of_init_are_a_fleet_whose_files_are_in_one_secret() {
+    let test = "the_values_of_init_are_a_fleet_whose_files_are_in_one_secret";
+    let Some(chart) = Chart::new(test) else { return };
+    let Some(etcd) = etcd_or_skip(test) else { return };
+    let (scratch, a, b) = (Scratch::new(), ground::start("a").await, ground::start("b").await);
+    make_secrets(&scratch);
+    let line = format!(
+        "init {} {} --helm --etcd {} --etcd-prefix /chart --advertise localhost --cert-file kafka-tls/tls.crt \
+         --key-file kafka-tls/tls.key --users-file kafka-users/users.scram --acls-file kafka-users/acls.yaml",
+        a.addresses()[0],
+        b.addresses()[0],
+        etcd.address()
+    );
+
+    let printed =
+        block_in_place(|| run("init", Command::new(BINARY).args(line.split(' ')).current_dir(&scratch.0)))
+            .unwrap_or_else(|e| panic!("{e}"));
+
+    // The pod has nothing but what the printed command puts into the Secret.
+    let pod = Scratch::new();
+    let secret = pod.0.join("pointsman-files");
+    fs::create_dir(&secret).expect("a directory");
+    for (key, path) in
+        printed.split_whitespace().filter_map(|word| word.strip_prefix("--from-file=")?.split_once('='))
+    {
+        fs::copy(path, secret.join(key)).expect(path);
+    }
+    let values = fs::read_to_string(scratch.0.join("pointsman-values.yaml")).expect("the values");
+    drop(scratch);
+    let manifests = chart.render_values(&values, &[], &pod);
+    let summary = checked(&manifests, &pod);
+    for words in ["0.0.0.0:9092-9094", "etcd under /chart", "on_state_loss: fence", "peer_listen: [::]:9903"]
+    {
+        assert!(summary.contains(words), "{words}: {summary}");
+    }
+    for words in ["replicas: 3", "secretName: pointsman-files", "name: kafka-pointsman-serving"] {
+        assert!(manifests.contains(words), "{words}: {manifests}");
     }
 }
 

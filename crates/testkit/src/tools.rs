@@ -26,6 +26,14 @@ pub fn helm() -> Result<PathBuf, String> {
     conda_forge("helm", "kubernetes-helm")
 }
 
+/// The API server of Kubernetes.
+pub fn kube_apiserver() -> Result<PathBuf, String> {
+    match run("kube-apiserver", Command::new("kube-apiserver").arg("--version")) {
+        Ok(_) => Ok("kube-apiserver".into()),
+        Err(_) => conda_forge("kube-apiserver", "kubernetes-server=1.34"),
+    }
+}
+
 /// mdBook.
 pub fn mdbook() -> Result<PathBuf, String> {
     match run("mdbook", Command::new("mdbook").arg("--version")) {

@@ -46,6 +46,7 @@ fn install_others() {
     report("Kafka 2.8", || Kafka::available().and_then(|()| Kafka::install()?.release(Release::V28)));
     report("Java 2.8", || clients::install(ClientKind::Java28));
     report("Helm", tools::helm);
+    report("kube-apiserver", tools::kube_apiserver);
     report("Kubernetes schemas", tools::Schemas::install);
     report("Alertmanager", tools::alertmanager);
     for kind in ClientKind::ALL {
