@@ -5,10 +5,12 @@
 mod acls;
 mod admin;
 mod demo;
+mod failover;
 mod fleet;
 mod init;
 mod leave;
 mod migrate;
+mod overview;
 mod proxy;
 mod readiness;
 mod rehearse;
@@ -23,6 +25,7 @@ pub(crate) use acls::{About, AclsAction, AclsArgs};
 pub(crate) use admin::{AdminArgs, LoginArgs, Scheme};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorKind};
 pub(crate) use demo::DemoArgs;
+pub(crate) use failover::{FailoverAction, FailoverArgs};
 pub(crate) use fleet::{FleetAction, FleetArgs};
 pub(crate) use init::InitArgs;
 pub(crate) use leave::{FinishArgs, LeaveAction, LeaveArgs};
@@ -54,6 +57,7 @@ pub(crate) enum Command {
     Readiness(ReadinessArgs),
     Rehearse(RehearseArgs),
     Switch(SwitchArgs),
+    Failover(FailoverArgs),
     Replication(ReplicationArgs),
     Leave(LeaveArgs),
     ResetOffsets(ResetArgs),
@@ -103,7 +107,7 @@ pub(crate) enum Command {
 
 /// Reads the arguments after the name of the program. A request for help or the version is an error too.
 pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, clap::Error> {
-    let mut root = with_conventions(Command::command());
+    let mut root = overview::grouped(with_conventions(Command::command()));
     let matches = root.try_get_matches_from_mut(delimited(args))?;
     let parsed = Command::from_arg_matches(&matches).and_then(|command| {
         command.check().map_err(|why| clap::Error::raw(ErrorKind::ArgumentConflict, why))?;

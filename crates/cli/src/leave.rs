@@ -15,11 +15,12 @@ use pointsman_control::{
     reload,
     state::{self, EtcdError, EtcdProblem, State, StateError},
 };
-use pointsman_core::config::Config;
+use pointsman_core::{config::Config, log::SavedLogs};
 use serde_json::{Value, json};
 use std::{
     io::{self, IsTerminal},
     process::ExitCode,
+    sync::Arc,
 };
 use tokio::runtime::Runtime;
 
@@ -39,6 +40,10 @@ const REMEDIES: [(&str, &str, &str); 4] = [
     ("groups", "blocked", "A blocked group: let it read on through Pointsman, or see to its unfit topics."),
 ];
 
+const CLEAN_PLAN: &str = "A clean copy writes each topic again, moves its groups, and deletes the originals. It cannot be cancelled.\n\
+    Meanwhile the topic is closed for clients and needs twice its disk, and the chain does not fail over.\n\
+    Afterwards offsets that applications have stored outside Kafka are wrong.";
+
 pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
     if let Some(LeaveAction::Finish(args)) = &args.finish {
         return finish(args);
@@ -48,10 +53,19 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
         "/v1/virtual-clusters/{}/leave",
         encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?)
     );
+    if args.clean && !args.dry_run && !args.yes && io::stdin().is_terminal() {
+        eprintln!("{CLEAN_PLAN}");
+        if !is_confirmed("begin") {
+            return Err(Error::Failed("nothing was changed".into()));
+        }
+    }
     let order = json!({
         "dry_run": args.dry_run, "clean": args.clean, "accept_loss": args.accept_loss, "topics": args.topic, "groups": args.group,
     });
     let id = number(&accepted(server.post(&path, &order.to_string())?)?["id"]);
+    if args.clean && !args.dry_run && io::stderr().is_terminal() {
+        eprintln!("The copy goes on if you interrupt this command. `pointsman status` shows it.");
+    }
     let report = await_report(&server, &format!("{path}/{id}"), |report| {
         format!(
             "{} topics are checked, {} records copied",
@@ -143,12 +157,22 @@ async fn check_fit(all: impl Iterator<Item = &Remains>, state: &State) -> Result
 }
 
 async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<ExitCode, Error> {
+    check_destroyed(config, state, &args.without)?;
+    if let Some(topic) =
+        state.chains.values().flat_map(|chain| chain.failover.holds.clean_copies.keys()).next()
+    {
+        return Err(Error::Failed(format!(
+            "the clean copy of topic {topic} is unfinished: start Pointsman, and run `pointsman leave --clean --topic {topic}`"
+        )));
+    }
     let mut all = Vec::new();
-    for cluster in &config.clusters {
+    for cluster in
+        config.clusters.iter().filter(|cluster| !args.without.iter().any(|name| **name == *cluster.name))
+    {
         let name = &cluster.name;
-        let remains = Remains::find(cluster, state)
-            .await
-            .map_err(|error| format!("{name}: {}; nothing was removed", error.with_api()))?;
+        let remains = Remains::find(cluster, state).await.map_err(|error| {
+            format!("{name}: {}; nothing was removed{}", error.with_api(), hint(state, name))
+        })?;
         all.push((name, remains));
     }
     if !args.allow_unfit {
@@ -157,6 +181,9 @@ async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<Exi
     for (name, remains) in &mut all {
         for topic in &remains.topics {
             say(&format!("{name}: delete topic {topic}\n"))?;
+        }
+        for (group, _) in &remains.groups {
+            say(&format!("{name}: delete group {}\n", group.escape_debug()))?;
         }
         for Adaptation { topic, name: setting, value, intent, is_needed } in &mut remains.adaptations {
             *is_needed &= !args.all_settings;
@@ -171,20 +198,62 @@ async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<Exi
         }
     }
     all.retain(|(_, remains)| {
-        !remains.topics.is_empty() || remains.adaptations.iter().any(|adaptation| !adaptation.is_needed)
+        !remains.topics.is_empty()
+            || !remains.groups.is_empty()
+            || remains.adaptations.iter().any(|adaptation| !adaptation.is_needed)
     });
-    if !(all.is_empty() || args.yes || is_confirmed()) {
+    if !(all.is_empty() || args.yes || is_confirmed("remove these")) {
         return Err(Error::Failed("nothing was removed: confirm with --yes".into()));
     }
     for (name, remains) in all {
-        remains.remove().await.map_err(|error| format!("{name}: {}; repeat the step", error.with_api()))?;
+        let kept = remains
+            .remove()
+            .await
+            .map_err(|error| format!("{name}: {}; repeat the step", error.with_api()))?;
+        for group in kept {
+            say(&format!(
+                "{name}: group {} stays until it expires: no right to delete it\n",
+                group.escape_debug()
+            ))?;
+        }
     }
     say("Pointsman is removed from the clusters. You can delete its state and its user.\n")
 }
 
-fn is_confirmed() -> bool {
+/// Also if it has served last, and no cluster has taken over.
+fn is_active(state: &State, cluster: &str) -> bool {
+    let is_home = |logs: &Arc<SavedLogs>| {
+        logs.clusters.as_ref().is_some_and(|all| logs.ids.get(cluster) == Some(&all.home))
+    };
+    state.chains.values().any(|chain| {
+        chain.failover.active.as_deref() == Some(cluster) || chain.one_log.as_ref().is_some_and(is_home)
+    })
+}
+
+fn hint(state: &State, cluster: &str) -> String {
+    if is_active(state, cluster) {
+        String::new()
+    } else {
+        format!(". If that cluster is destroyed, add --without {cluster}")
+    }
+}
+
+fn check_destroyed(config: &Config, state: &State, names: &[String]) -> Result<(), String> {
+    for name in names {
+        if config.clusters.iter().all(|cluster| *cluster.name != **name) {
+            return Err(format!("--without: there is no cluster {name:?}"));
+        } else if is_active(state, name) {
+            return Err(format!(
+                "--without: {name} is the active cluster: start Pointsman, and switch to the one that you keep"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn is_confirmed(action: &str) -> bool {
     io::stdin().is_terminal() && {
-        eprint!("Type yes to remove these: ");
+        eprint!("Type yes to {action}: ");
         io::stdin().lines().next().is_some_and(|line| line.is_ok_and(|line| line.trim() == "yes"))
     }
 }

@@ -10,6 +10,7 @@ mod convert;
 #[cfg(feature = "demo")]
 mod demo;
 mod error;
+mod failover;
 mod fleet;
 mod http;
 mod init;
@@ -74,6 +75,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
                 Ok(error.exit_code().into())
             }
         },
+        Command::Failover(args) => failover::run(&args),
         Command::Replication(args) => replication::run(&args),
         Command::Leave(args) => leave::run(&args),
         Command::ResetOffsets(args) => reset::run(&args),

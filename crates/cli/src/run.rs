@@ -276,6 +276,13 @@ impl Running {
         }
         let console = Console::new(control.snapshots(), clock, stop.clone());
         tasks.spawn(console.record(control.handle(), metrics.clone(), &state));
+        let resumed = control::adoption::leave::resume::run(
+            control.handle(),
+            control.snapshots(),
+            metrics.clone(),
+            clock,
+        );
+        tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(resumed)));
         let (handle, tasks_of) = (control.handle(), tasks.clone());
         let api = Api {
             handle,

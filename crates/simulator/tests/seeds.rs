@@ -84,6 +84,9 @@ fn three_sites_serve_while_only_etcd_is_cut_off() {
     simulate("--case all-instances-lose-etcd --seed 0");
 }
 
+/// Without optimisation each takes most of a minute.
+const CUTS_IN_THE_GATE: usize = 5;
+
 /// The cases of cuts between sites, each with its seed.
 const CUTS: [(&str, u64); 16] = [
     ("two-instances-lose-the-active-cluster", 0),
@@ -107,7 +110,15 @@ const CUTS: [(&str, u64); 16] = [
 
 #[test]
 fn work_goes_to_the_instances_that_reach_the_clusters() {
-    for (case, seed) in CUTS {
+    for (case, seed) in &CUTS[..CUTS_IN_THE_GATE] {
+        simulate(&format!("--case {case} --seed {seed}"));
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn the_other_cuts_between_sites_have_no_violation() {
+    for (case, seed) in &CUTS[CUTS_IN_THE_GATE..] {
         simulate(&format!("--case {case} --seed {seed}"));
     }
 }

@@ -33,7 +33,10 @@ pub(crate) struct LeaveArgs {
     /// Write the topics again without fillers and hidden records, at new offsets. Stop their applications first
     #[arg(long, requires = "topic")]
     pub(crate) clean: bool,
-    /// Finish a clean copy although the topic has lost records since it began
+    /// Do not ask before a clean copy. It asks only at a terminal
+    #[arg(long, requires = "clean")]
+    pub(crate) yes: bool,
+    /// Finish a clean copy although the topic has lost records since it began, or give one up after a forced switch
     #[arg(long, requires = "clean")]
     pub(crate) accept_loss: bool,
     /// The virtual cluster [default: the only one, or main]
@@ -48,7 +51,7 @@ pub(crate) struct LeaveArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaveAction {
-    /// Remove Pointsman's topics and its overrides of topic settings from all clusters
+    /// Remove Pointsman's topics, groups and overrides of topic settings from all clusters
     ///
     /// Stop all instances first. It lists what it would remove, and asks.
     Finish(FinishArgs),
@@ -58,6 +61,9 @@ pub(crate) enum LeaveAction {
 pub(crate) struct FinishArgs {
     #[command(flatten)]
     pub(crate) config: ConfigFile,
+    /// Leave out this cluster, which is destroyed, and give up the records that only it had; may be repeated
+    #[arg(long, value_name = "CLUSTER")]
+    pub(crate) without: Vec<String>,
     /// Do not ask
     #[arg(long)]
     pub(crate) yes: bool,

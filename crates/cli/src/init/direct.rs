@@ -7,7 +7,7 @@ const LISTED: usize = 10;
 
 const NOTE: &str = "note: an automatic failover leaves applications that still connect directly on the lost cluster\n  \
     once it is back, their records reach the active cluster late and keep that topic's copy stopped, and you have to move their consumers\n  \
-    `pointsman readiness` names them; to avoid this, set `failover: { automatic: false }` until all have moved\n";
+    `pointsman readiness` names them; to avoid this, run `pointsman failover hold --for adopting` after the start\n";
 
 /// `groups`: those with members on the primary.
 pub(super) fn note(groups: &Result<BTreeSet<String>, String>) -> String {

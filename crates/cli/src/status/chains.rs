@@ -36,6 +36,23 @@ pub(super) fn render(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
     }
 }
 
+fn render_holds(holds: &Value, now_ms: u64, table: &mut Table) {
+    let since = |hold: &Value| super::moment(number(&hold["since_ms"]), now_ms);
+    let hold = &holds["operator"];
+    if let Some(purpose) = hold["purpose"].as_str() {
+        let reason = hold["reason"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
+        let words = format!("  automatic failover is held for {purpose} since {}{reason}", since(hold));
+        table.push(Line::new(words, Colour::Warn));
+    }
+    for (topic, copy) in holds["clean_copies"].as_object().into_iter().flatten() {
+        let words = format!(
+            "  topic {topic} is closed for its clean copy since {}; no automatic failover",
+            since(copy)
+        );
+        table.push(Line::new(words, Colour::Warn));
+    }
+}
+
 fn render_shadowed(shadowed: &Value, table: &mut Table) {
     for topic in list(&shadowed["topics"]).iter().take(3) {
         let [name, hidden, shown] = ["topic", "cluster", "served_by"].map(|field| text(&topic[field]));
@@ -54,6 +71,7 @@ fn render_shadowed(shadowed: &Value, table: &mut Table) {
 
 /// The last switches, and what they have left behind.
 pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
+    render_holds(&chain["holds"], now_ms, table);
     for switch in list(&chain["switches"]).iter().take(3) {
         table.push(Line::new(switch_words(switch, now_ms), Colour::Plain));
     }

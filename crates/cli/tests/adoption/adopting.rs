@@ -14,13 +14,13 @@ pub(super) fn install(site: &mut Site, guide: &Guide) {
         guide.step("users add").with("billing", user).run(site);
     }
     guide.step("pointsman init").exits(site, &[0, 3]);
-    site.set_failover(guide, "automatic: false");
     for words in ["pointsman rights", "rights.sh primary", "rights.sh secondary"] {
         guide.step(words).run(site);
     }
     guide.step("pointsman check").retry(site);
     site.order(&format!("await_compaction {}", site.direct(PRIMARY)));
     site.start_fleet(guide);
+    guide.step("failover hold").retry(site);
 }
 
 pub(super) fn assert_direct_clients_are_named(site: &Site, guide: &Guide, moving: &Guide) {
@@ -56,7 +56,7 @@ pub(super) fn move_applications(site: &Site, guide: &Guide) {
 }
 
 pub(super) fn allow_failover(site: &Site, guide: &Guide) {
-    site.set_failover(guide, "{ unavailable_after: 20s }");
+    guide.step("failover resume").run(site);
     guide.step("readiness").retry(site);
 }
 

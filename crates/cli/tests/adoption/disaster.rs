@@ -2,7 +2,7 @@
 
 use super::{Guide, PRIMARY, SECONDARY, Site, WRITERS, assert_sound};
 
-/// The primary is destroyed while automatic failover is off. Its copy is complete, so that no record may be missing later.
+/// The primary is destroyed while automatic failover is held. Its copy is complete, so that no record may be missing later.
 pub(super) fn replace_primary(site: &mut Site, guide: &Guide) {
     site.until_copied();
     site.order(&format!("stop {WRITERS}"));
@@ -13,6 +13,7 @@ pub(super) fn replace_primary(site: &mut Site, guide: &Guide) {
     site.order(&format!("start {} {WRITERS}", site.proxied(1)));
     assert_sound(site, &[]);
     site.set_failover(guide, "failback: manual");
+    Guide::open("adopting").step("failover resume").run(site);
 
     let primary = &mut site.clusters[PRIMARY];
     primary.replace().and_then(|()| primary.wait_ready()).expect("an empty cluster");

@@ -5,7 +5,7 @@ use super::{Guide, LIMIT, PRIMARY, Site, WRITERS, assert_sound};
 /// Gives the active cluster its users and ACLs. Returns the report of the dry run.
 pub(super) fn prepare(site: &Site, guide: &Guide, active: usize) -> String {
     let broker = if active == PRIMARY { "kafka-a0" } else { "kafka-b0" };
-    site.set_failover(guide, "automatic: false");
+    guide.step("failover hold").run(site);
     guide.step("--dry-run").exits(site, &[1]);
     guide.step("acls export").run(site);
     guide.step("sh acls.sh").with("kafka-b0", broker).run(site);

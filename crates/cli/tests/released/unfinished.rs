@@ -1,6 +1,7 @@
 //! The cases of `stored/` in which a release has left something unfinished: open transactions, an uncopied record, or a clean copy.
 
 use super::{
+    admin::serving_status,
     clients::{CLEAN_COPY, Resumed, TRANSACTIONS, UNPROTECTED, each_of, of_topic, records, stage_of_store},
     json, read,
     stage::{GROUP, ORDERS, identity, list, text},
@@ -83,11 +84,15 @@ fn an_unprotected_topic_catches_up_and_outlasts_its_cluster() {
 
 /// The manual says to repeat the step before any application starts. What the table gives until then is not promised, nor are its offsets.
 #[test]
-fn an_unfinished_clean_copy_can_be_repeated_and_loses_nothing() {
+fn an_unfinished_clean_copy_is_found_and_can_be_repeated_and_loses_nothing() {
     each_of(&cases(&[CLEAN_COPY]), |case| {
         let (resumed, table) = (resume(case, None), json(&read(&case.join(CLEAN_COPY))));
         resumed.assert_same_spans();
         resumed.assert_serves();
+        resumed.proxy.until(|| {
+            let readiness = serving_status(&resumed.proxy)["readiness"].to_string();
+            if readiness.contains("have an unfinished clean copy") { Ok(()) } else { Err(readiness) }
+        });
 
         resumed.command(&format!("leave --clean --topic {}", text(&table["topic"])));
 

@@ -10,7 +10,7 @@ const DESCRIBE_GROUPS: i16 = 15;
 const LIST_GROUPS: i16 = 16;
 const DELETE_RECORDS: i16 = 21;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
-const CLEAN: &str = "leave --clean --topic orders";
+pub(super) const CLEAN: &str = "leave --clean --topic orders";
 const CLEAN_TABLE: &str = "leave --clean --topic table";
 
 fn without_failover(world: &mut World, active: usize) {
@@ -22,6 +22,12 @@ fn without_failover(world: &mut World, active: usize) {
 /// The secondary is active. Its copy has fillers, and groups stand before, amid and behind its records.
 fn with_fillers() -> World {
     let mut world = World::new(2).start();
+    add_fillers(&world);
+    without_failover(&mut world, SECONDARY);
+    world
+}
+
+pub(super) fn add_fillers(world: &World) {
     world.client.begin(ORDERS, "a b").commit();
     world.client.begin(ORDERS, "aborted").abort();
     world.client.write(ORDERS, "c");
@@ -31,11 +37,9 @@ fn with_fillers() -> World {
     for (group, offset) in [("before", 0), ("amid", 2), ("behind", end)] {
         world.client.commit_with(group, ORDERS, offset, "mine");
     }
-    without_failover(&mut world, SECONDARY);
-    world
 }
 
-fn dry_run(world: &World) -> Value {
+pub(super) fn dry_run(world: &World) -> Value {
     serde_json::from_slice(&world.program("leave --dry-run --json").output().expect("the binary").stdout)
         .expect("a report")
 }
@@ -47,7 +51,7 @@ fn unread(client: &Client, group: &str) -> String {
     Vec::from_iter(client.read(ORDERS).split(' ').skip(skipped)).join(" ")
 }
 
-fn assert_clean(world: &World) {
+pub(super) fn assert_clean(world: &World) {
     for client in [&world.direct[SECONDARY], &world.client] {
         assert_eq!(client.read(ORDERS), "a b c d");
         assert_eq!(["before", "amid", "behind"].map(|group| unread(client, group)), ["a b c d", "c d", ""]);
@@ -75,6 +79,7 @@ fn a_clean_copy_has_no_filler_and_each_group_continues_where_it_was() {
         assert_clean(&world);
     }
 
+    assert_eq!(element(&dry_run(&world)["topics"], "topic", ORDERS.0)["same_offsets"], false);
     world.switch(PRIMARY);
     assert_eq!([world.client.read(ORDERS), unread(&world.client, "amid")], ["a b c d", "c d"]);
 }
@@ -107,8 +112,8 @@ fn an_interrupted_clean_copy_goes_on_after_a_restart() {
     }));
     world.clusters[SECONDARY].inject(Injected { api: DELETE_RECORDS, broker: None, times: 2, action });
     assert!(world.command(CLEAN).expect_err("a refusal").contains("unfinished"));
-    without_failover(&mut world, SECONDARY);
     assert_eq!(dry_run(&world)["state"], "not_ready");
+    without_failover(&mut world, SECONDARY);
 
     world.command(CLEAN).expect("a clean copy");
 
@@ -128,7 +133,7 @@ fn late_records_block_until_they_are_delivered_and_are_then_there_once() {
     world.client.until_read(ORDERS, "a b late");
     world.switch(PRIMARY);
     world.until_ready(SECONDARY);
-    assert!(world.command(CLEAN).expect_err("a failover is possible").contains("automatic: false"));
+    assert!(world.command(CLEAN).expect_err("a reader").contains("is still connected"));
     without_failover(&mut world, PRIMARY);
     assert_eq!(element(&dry_run(&world)["topics"], "topic", ORDERS.0)["hidden"], 1);
 
@@ -143,7 +148,11 @@ fn late_records_block_until_they_are_delivered_and_are_then_there_once() {
 }
 
 /// Calls `damage` with the offset of the copy when the cluster has that, and has not acknowledged it yet. Returns the error of the step.
-fn disturbed(world: &World, (partition, line): (Partition<'_>, &str), damage: impl FnOnce(i64)) -> String {
+pub(super) fn disturbed(
+    world: &World,
+    (partition, line): (Partition<'_>, &str),
+    damage: impl FnOnce(i64),
+) -> String {
     let cluster = &world.clusters[SECONDARY];
     let end = || cluster.offsets(partition.0, 0).expect("a partition").end;
     let (start, action) = (end(), Action::Delay(Duration::from_secs(3)));
@@ -226,7 +235,7 @@ fn a_compacted_copy_is_refused() {
 
 #[test]
 fn originals_that_were_compacted_between_two_attempts_are_refused() {
-    let mut world = with_table();
+    let world = with_table();
     let action = Action::Alter(Arc::new(|answer| {
         for partition in
             answer.structs_mut("Responses").flat_map(|topic| topic.structs_mut("PartitionResponses"))
@@ -237,7 +246,6 @@ fn originals_that_were_compacted_between_two_attempts_are_refused() {
     world.clusters[SECONDARY].inject(Injected { api: PRODUCE, broker: None, times: usize::MAX, action });
     assert!(world.command(CLEAN_TABLE).expect_err("a wrong offset").contains("unfinished"));
     world.clusters[SECONDARY].clear_injected();
-    without_failover(&mut world, SECONDARY);
 
     compact(&world);
 
@@ -275,5 +283,24 @@ fn the_last_step_refuses_while_an_instance_runs_or_a_topic_is_unfit() {
     without_failover(&mut world, SECONDARY);
     world.command(CLEAN).expect("a clean copy");
     world.instances[0].process.kill();
-    world.with_file("leave finish --yes").expect("fit topics");
+    let removed = world.with_file("leave finish --yes").expect("fit topics");
+    assert!(removed.contains("secondary: delete group pointsman-copy"), "{removed}");
+    assert!(!world.with_file("leave finish --yes").expect("nothing").contains("delete group"));
+}
+
+#[test]
+fn the_last_step_can_leave_out_a_destroyed_standby() {
+    let mut world = World::copied(2, "a");
+    world.instances[0].process.kill();
+    world.kill(SECONDARY);
+
+    for (options, cause) in
+        [("", "add --without secondary"), (" --without primary", "active"), (" --without x", "no cluster")]
+    {
+        let error = world.with_file(&format!("leave finish --yes{options}")).expect_err("a refusal");
+        assert!(error.contains(cause), "{error}");
+    }
+    let removed = world.with_file("leave finish --yes --without secondary").expect("the primary answers");
+
+    assert!(removed.contains("primary: delete topic __pointsman-"), "{removed}");
 }

@@ -276,6 +276,13 @@ impl World {
         (host((self.instances.len() - 1).try_into().expect("few")), self.ports[0]).into()
     }
 
+    /// Of the state file.
+    pub(super) fn state_format(&self) -> u64 {
+        let text = std::fs::read(self.instance().config.with_file_name("state.json")).expect("a state");
+        let whole = serde_json::Deserializer::from_slice(&text).into_iter::<Value>().next();
+        whole.expect("a text").expect("JSON")["format"].as_u64().expect("a format")
+    }
+
     pub(super) fn status(&self) -> Value {
         self.instance().get("/v1/status").unwrap_or_default()
     }

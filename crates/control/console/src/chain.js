@@ -82,6 +82,13 @@ function outlook(chain) {
   return `Failback when ${chain.chain[0]} has had quorum for ${duration(chain.failback_after_s * 1000)}${copy}`;
 }
 
+/** @param {NonNullable<Api.Chain["holds"]>} holds */
+function held({ operator, clean_copies }) {
+  const own = operator ? [`for ${operator.purpose}${operator.reason ? `: ${operator.reason}` : ""}`] : [];
+  const copies = Object.keys(clean_copies).map((topic) => `until the clean copy of ${topic} is finished`);
+  return html`${badge("warn", "held")} ${[...own, ...copies].join("; ")}`;
+}
+
 /** @param {NamedChain} of @param {import("./ui.js").Page} page */
 export function chainCard(of, { status, session, params }) {
   const [last] = of.chain.switches;
@@ -95,6 +102,7 @@ export function chainCard(of, { status, session, params }) {
     Why: last && twoLines(last.reason, last.caller),
     Unread: left.length ? html`<a href=${details}>${left.join(", ")}</a>` : "No stranded records known",
     Records: protection(of.chain),
+    Failover: of.chain.holds && held(of.chain.holds),
     Next: outlook(of.chain),
   });
   const actions = html`${!params.virtual_cluster && html`<a class="button" href=${details}>Details</a>`}

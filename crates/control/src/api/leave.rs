@@ -7,7 +7,7 @@ use super::{
 use crate::{
     access::audit::Change,
     adoption::leave::{
-        self,
+        self, Around,
         report::{Order, Outcome, Report},
     },
     clock::Clock,
@@ -87,9 +87,9 @@ async fn begin(
     let mut response = reply(StatusCode::ACCEPTED, &*report.borrow());
     response.extensions_mut().insert(Change { asked: serde_json::json!(order), ..Change::default() });
     api.tasks.spawn(stop.run_until_cancelled_owned(async move {
-        let result =
-            catch_panic(leave::run((&api.handle, api.console.clock), &virtual_cluster, &order, &report))
-                .await;
+        let _turn = if is_clean_copy { Some(api.handle.clean_turn.lock().await) } else { None };
+        let around = Around { handle: &api.handle, clock: api.console.clock, metrics: Some(&api.metrics) };
+        let result = catch_panic(leave::run(around, &virtual_cluster, &order, &report)).await;
         report.send_modify(|report| {
             report.end(&order, result.unwrap_or_else(|| Err("internal error: see the log".into())));
         });

@@ -40,6 +40,8 @@ pub fn router(api: Api) -> Router {
         .route("/v1/fleet/forget", post(forget::forget))
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
         .route("/v1/virtual-clusters/{name}/automatic", post(switch::automatic))
+        .route("/v1/virtual-clusters/{name}/hold", post(switch::hold))
+        .route("/v1/virtual-clusters/{name}/resume", post(switch::resume))
         .merge(traffic::routes())
         .route("/admin/pclusters/v1/pcluster/{name}/switch", post(pclusters::switch))
         .route("/v1/virtual-clusters/{name}/groups/{group}/reset", post(reset::reset).get(reset::progress))

@@ -1,4 +1,4 @@
-//! Commands for a virtual cluster: switch, and return to automatic failback.
+//! Commands for a virtual cluster: switch, return to automatic failback, and hold or resume automatic moves.
 
 use super::{
     Api,
@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     access::audit::Change,
+    clock::Clock,
     handle::{CommandError, Order, preview::Difference},
 };
 use axum::{
@@ -19,9 +20,9 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use pointsman_core::failover::{Command, Refusal};
+use pointsman_core::failover::{Command, Hold, HoldChange, Purpose, Refusal};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -70,6 +71,28 @@ pub(super) struct AutomaticBody {
     chain: Option<Arc<str>>,
 }
 
+/// The body of a request for a hold.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "HoldFor")]
+pub(super) struct HoldBody {
+    /// Default: the home chain.
+    chain: Option<Arc<str>>,
+    /// What it is for.
+    purpose: Purpose,
+    /// The reason, for the status and the log.
+    reason: Option<Arc<str>>,
+}
+
+/// The body of a request for the end of a hold.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "ResumeFor")]
+pub(super) struct ResumeBody {
+    /// Default: the home chain.
+    chain: Option<Arc<str>>,
+}
+
 /// Nothing was changed.
 #[derive(Default, Serialize, JsonSchema)]
 pub(super) struct NotDone {
@@ -86,6 +109,7 @@ pub(super) struct NotDone {
         "bad_body", "no_virtual_cluster", "no_cluster", "no_chain", "several_chains", "not_in_chain",
         "already_active", "no_quorum", "ends_unknown", "not_in_sync", "topics_differ", "direct_clients", "outdated", "nothing_preferred",
         "switching", "not_pinned", "each_slot_alone", "too_many_spans", "state_not_stored", "no_leader", "no_answer",
+        "clean_copy", "older_release", "instance_starting",
     ]))]
     code: &'static str,
     /// What to do about it.
@@ -108,8 +132,8 @@ pub(super) async fn switch(
     };
     let Body { to, chain, force, seen, accept_differences, cut_off_direct, give_up_waiting, dry_run, reason } =
         parsed;
-    if reason.as_ref().is_some_and(|r| r.len() > MAX_REASON || r.chars().any(char::is_control)) {
-        return bad_body(&format!("expected a reason of one line and at most {MAX_REASON} bytes"));
+    if let Some(refusal) = bad_reason(reason.as_deref()) {
+        return refusal;
     }
     let command = Command::Switch { to, seen, force };
     run_command(
@@ -145,8 +169,62 @@ pub(super) async fn automatic(
     run_command(&api, name, order).await
 }
 
+pub(super) async fn hold(
+    State(api): State<Api>,
+    name: Result<Path<String>, PathRejection>,
+    Extension(caller): Extension<Caller>,
+    body: Result<Bytes, BytesRejection>,
+) -> Response {
+    let HoldBody { chain, purpose, reason } = match optional(body) {
+        Ok(body) => body,
+        Err(refusal) => return *refusal,
+    };
+    if let Some(refusal) = bad_reason(reason.as_deref()) {
+        return refusal;
+    }
+    let caller = caller.description();
+    let hold = Hold { purpose, reason: reason.clone(), caller: caller.clone(), since_ms: Clock::unix_ms() };
+    let order = Order { chain, reason, caller, ..Command::Holds(HoldChange::Hold(hold)).into() };
+    run_command(&api, name, order).await
+}
+
+pub(super) async fn resume(
+    State(api): State<Api>,
+    name: Result<Path<String>, PathRejection>,
+    Extension(caller): Extension<Caller>,
+    body: Result<Bytes, BytesRejection>,
+) -> Response {
+    let ResumeBody { chain } = match optional(body) {
+        Ok(body) => body,
+        Err(refusal) => return *refusal,
+    };
+    let order = Order { chain, caller: caller.description(), ..Command::Holds(HoldChange::Resume).into() };
+    run_command(&api, name, order).await
+}
+
+/// A body that may be empty.
+fn optional<T: Default + DeserializeOwned>(body: Result<Bytes, BytesRejection>) -> Result<T, Box<Response>> {
+    let body = body.map_err(|rejection| too_large(&rejection))?;
+    if body.trim_ascii().is_empty() {
+        return Ok(T::default());
+    }
+    let remedy = "send no body, or see GET /v1/openapi.json for its keys";
+    serde_json::from_slice(&body).map_err(|error| invalid(&error.to_string(), remedy).into())
+}
+
+fn bad_reason(reason: Option<&str>) -> Option<Response> {
+    let is_bad =
+        reason.is_some_and(|reason| reason.len() > MAX_REASON || reason.chars().any(char::is_control));
+    is_bad.then(|| {
+        invalid(&format!("expected a reason of one line and at most {MAX_REASON} bytes"), "shorten it")
+    })
+}
+
 fn bad_body(error: &str) -> Response {
-    let remedy = "send JSON such as {\"to\": \"secondary\"}, see GET /v1/openapi.json for the other keys";
+    invalid(error, "send JSON such as {\"to\": \"secondary\"}, see GET /v1/openapi.json for the other keys")
+}
+
+fn invalid(error: &str, remedy: &str) -> Response {
     let error = format!("invalid body: {error}");
     reply(
         StatusCode::BAD_REQUEST,
@@ -194,6 +272,9 @@ pub(super) fn parameters(order: &Order) -> Value {
             ("dry_run", order.dry_run),
         ];
         flags.into_iter().filter(|(_, set)| *set).for_each(|(key, _)| asked[key] = true.into());
+    }
+    if let Command::Holds(HoldChange::Hold(hold)) = &order.command {
+        asked["purpose"] = hold.purpose.to_string().into();
     }
     if let Some(chain) = &order.chain {
         asked["chain"] = (&**chain).into();

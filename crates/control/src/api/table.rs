@@ -230,6 +230,16 @@ pub(super) const ROUTES: &[Operation] = &[
         json::<NotDone>(422, "There is no such chain, or commands hold several"),
         NO_LEADER,
     ]),
+    post("/v1/virtual-clusters/{name}/hold", "hold", "holds automatic failover and failback of a chain")
+        .details("The hold is stored, and binds all instances. It replaces an earlier one.")
+        .parameters(&[NAME])
+        .optional_body::<switch::HoldBody>()
+        .answers(HOLD_ANSWERS),
+    post("/v1/virtual-clusters/{name}/resume", "resume", "ends the hold of a chain")
+        .details("A failover or failback that is due begins at once, unless a clean copy is unfinished.")
+        .parameters(&[NAME])
+        .optional_body::<switch::ResumeBody>()
+        .answers(HOLD_ANSWERS),
     get("/v1/usage", "usage", "who has produced and consumed how much")
         .parameters(&[
             parameter(
@@ -492,3 +502,13 @@ const NO_RULE: Answer = json::<Failure>(404, "There is no such virtual cluster o
 const RULE_REFUSED: Answer =
     json::<Failure>(409, "There are too many rules, or the virtual cluster is in passthrough mode");
 const CLUSTER_FAILED: Answer = json::<NotReset>(502, "A cluster has refused a request or did not answer");
+
+const HOLD_ANSWERS: &[Answer] = &[
+    json::<Decision>(200, "It is in force"),
+    json::<NotDone>(400, "The body is invalid"),
+    json::<NotDone>(404, "There is no such virtual cluster"),
+    json::<NotDone>(409, "It is not possible now"),
+    TOO_LARGE,
+    json::<NotDone>(422, "There is no such chain"),
+    NO_LEADER,
+];

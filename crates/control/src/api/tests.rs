@@ -166,7 +166,7 @@ fn obey(name: &str, command: Command) -> Result<Decision, CommandError> {
             Err(CommandError::Refused(Refusal::Outdated { seen, since: 7 }))
         }
         Command::Switch { to, .. } => Ok(decided(8, Some(to))),
-        Command::Failback | Command::Automatic => Ok(decided(7, None)),
+        Command::Failback | Command::Automatic | Command::Holds(_) => Ok(decided(7, None)),
     }
 }
 

@@ -234,6 +234,8 @@ pub struct Handle {
     requests: mpsc::Sender<Request>,
     /// The name of this instance in its fleet.
     pub(crate) instance: Option<Arc<str>>,
+    /// An operator's clean copy waits for one that goes on by itself.
+    pub(crate) clean_turn: Arc<tokio::sync::Mutex<()>>,
     /// Only with `peer_listen`.
     pub(crate) archive: Option<Arc<Archive>>,
     recent: Arc<lists::Recent>,
@@ -248,7 +250,16 @@ impl Handle {
     /// A handle, and the receiver for the reconcile loop.
     pub fn new() -> (Self, mpsc::Receiver<Request>) {
         let (requests, receiver) = mpsc::channel(64);
-        (Self { requests, instance: None, archive: None, recent: Arc::default() }, receiver)
+        (
+            Self {
+                requests,
+                instance: None,
+                clean_turn: Arc::default(),
+                archive: None,
+                recent: Arc::default(),
+            },
+            receiver,
+        )
     }
 
     /// Waits until the loop has handled this request.

@@ -2,9 +2,10 @@
 
 use crate::{kafka::Side, state::chain_id::ChainId};
 use pointsman_core::{
-    Now, groups::Groups, limits::FORWARDED_KEPT, observe::direct::DirectClients, snapshot::OneLog,
+    Now, failover::Holds, groups::Groups, limits::FORWARDED_KEPT, observe::direct::DirectClients,
+    snapshot::OneLog,
 };
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeSet, fmt, sync::Arc};
 use tokio::sync::watch;
 
 /// A chain with one log, while a cluster serves it.
@@ -19,9 +20,14 @@ pub struct ServedChain {
     pub(crate) serves: Box<dyn Fn(&str) -> bool + Send + Sync>,
     /// Whether it can move without a command.
     pub(crate) is_automatic: bool,
+    pub(crate) holds: Holds,
+    pub(crate) unfinished_copies: UnfinishedCopies,
     /// `None`: nobody looks for its direct clients.
     pub(crate) direct: Option<DirectCell>,
 }
+
+/// The topics that have the checkpoint of a clean copy, but no job. Clones share them.
+pub(crate) type UnfinishedCopies = watch::Sender<BTreeSet<Arc<str>>>;
 
 /// The direct clients that were last found on a chain, with the term and the time. Clones share them.
 #[derive(Debug, Clone, Default)]

@@ -210,6 +210,14 @@ pub const FAMILIES: &[Family] = &[
             chains(i, p, |chain| Some(flag(chain.pinned)));
         },
     ),
+    family(
+        "pointsman_failover_held",
+        "gauge",
+        "1 while an operator or a clean copy holds automatic failover.",
+        |i, p| {
+            chains(i, p, |chain| Some(flag(chain.holds.is_some())));
+        },
+    ),
     family("pointsman_switches_total", "counter", "Changes of the active cluster, by cause.", switches),
     family(
         "pointsman_last_switch_timestamp_seconds",

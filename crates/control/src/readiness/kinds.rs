@@ -72,6 +72,28 @@ pub(super) const MANUAL: Kind = Kind {
     consequence: "Clients wait until somebody runs pointsman switch.",
     remedy: "Set failover.automatic to true, and reload.",
 };
+pub(super) const HELD_FOR_MAINTENANCE: Kind =
+    Kind { remedy: "When you are done, run pointsman failover resume.", ..MANUAL };
+pub(super) const HELD_FOR_ADOPTING: Kind = Kind {
+    remedy: "Move the applications. When pointsman clients lists no direct ones, run pointsman failover resume.",
+    ..MANUAL
+};
+pub(super) const HELD_FOR_LEAVING: Kind = Kind {
+    remedy: "Go on with pointsman leave --dry-run. To stay, move direct applications back, and run pointsman failover resume.",
+    ..MANUAL
+};
+pub(super) const CLEAN_COPY: Kind = Kind {
+    check: "topics",
+    severity: Blocker,
+    consequence: "Their clients wait, and the chain does not fail over.",
+    remedy: "Wait for the copy. If it has failed, pointsman leave --clean --topic NAME goes on or says why it cannot.",
+};
+pub(super) const HALF_COPY: Kind = Kind {
+    check: "topics",
+    severity: Blocker,
+    consequence: "Readers get records twice, and tables can have older values. Retention and compaction are off.",
+    remedy: "Stop their applications, and run pointsman leave --clean --topic NAME.",
+};
 pub(super) const LEFT_OUT: Kind = Kind {
     check: "standby",
     severity: Warning,

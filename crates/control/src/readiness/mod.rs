@@ -11,6 +11,7 @@ mod coordinators;
 mod copy;
 mod coverage;
 mod external;
+mod holds;
 mod inspect;
 mod kinds;
 mod rehearsal;

@@ -3,6 +3,7 @@
 use super::{
     copy,
     coverage::never_copied,
+    holds,
     kinds::{
         BAD_CERTIFICATE, CREDENTIALS, HASTY, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE,
         PANIC, PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED, UNSEEN,
@@ -14,6 +15,7 @@ use crate::{clock::Clock, live::rights::listed, state::chain_id::ChainId};
 use pointsman_core::{
     Now,
     config::{ReadinessConfig, Replication},
+    failover::{Holds, Purpose},
     limits::{READINESS_FINDINGS, READINESS_GRACE},
     observe::{
         readiness::{ChainReadiness, Finding, LastRehearsal, Readiness, Severity, Verdict},
@@ -21,7 +23,7 @@ use pointsman_core::{
         status::{CertificateStatus, ChainStatus, ClusterStatus, Status},
     },
 };
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// What the verdict needs beside the status.
 pub(crate) struct Evidence {
@@ -39,6 +41,7 @@ pub(crate) struct ChainEvidence {
     pub(crate) replication: Replication,
     pub(crate) copies_access: bool,
     pub(crate) is_automatic: bool,
+    pub(crate) unfinished_copies: BTreeSet<Arc<str>>,
     /// It is replicated, and has no `failover.unavailable_after`.
     pub(crate) counts_only_quorum: bool,
     /// If a failover can leave records behind: the stall of its active cluster that causes one.
@@ -158,7 +161,11 @@ impl Judged<'_> {
             .extend(self.all.has_panicked.then(|| PANIC.found(None, "a task of this instance has panicked")));
         found.extend((!self.own.is_automatic).then(|| MANUAL.found(None, "automatic failover is off")));
         found.extend(self.advice());
-        let direct = self.chain.direct.as_ref().filter(|direct| !direct.is_empty());
+        let none = Holds::default();
+        let held = self.chain.holds.as_ref().unwrap_or(&none);
+        found.extend(holds::findings(held, &self.own.unfinished_copies, Clock::unix_ms()));
+        let is_leaving = held.operator.as_ref().is_some_and(|hold| hold.purpose == Purpose::Leaving);
+        let direct = self.chain.direct.as_ref().filter(|direct| !direct.is_empty() && !is_leaving);
         found.extend(direct.map(|direct| {
             super::kinds::DIRECT
                 .found(self.chain.active.as_ref(), &format!("clients bypass Pointsman: {direct}"))
@@ -269,6 +276,9 @@ impl Judged<'_> {
             return format!("If {from} dies now, no cluster takes over, and clients wait.");
         };
         match verdict {
+            _ if self.chain.holds.is_some() => {
+                format!("If {from} dies now, clients wait, because automatic failover is held.")
+            }
             Verdict::Ready if self.own.replication == Replication::Asynchronous => {
                 format!(
                     "If {from} dies now, clients move to {to}. {} {}",

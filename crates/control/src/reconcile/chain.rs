@@ -47,6 +47,7 @@ pub(crate) struct Chain {
     pub(crate) handover: Handover,
     pub(super) outage: PartialOutage,
     pub(super) direct: crate::handle::served::DirectCell,
+    pub(super) unfinished_copies: crate::handle::served::UnfinishedCopies,
     /// Only in passthrough mode.
     pub(crate) passthrough: Option<Passthrough>,
     /// Only with [`Positions::OneLog`].
@@ -150,6 +151,7 @@ impl Chain {
             handover,
             outage: PartialOutage::default(),
             direct: Default::default(),
+            unfinished_copies: Default::default(),
             passthrough: Passthrough::new(config),
             one_log,
             waits_since: None,

@@ -530,6 +530,7 @@ impl ChainLogs {
             deletions: self.copiers.deleted.clone(),
             pending_deletions: self.copiers.pending_deletions.clone(),
             missed: self.copiers.missed.clone(),
+            closed: Vec::new(),
             synchronous: None,
             resent: None,
             terms: members.iter().filter_map(term).collect(),

@@ -11,7 +11,11 @@ use crate::{
     handle::{CommandError, Decision, Order},
     state::chain_id::ChainId,
 };
-use pointsman_core::failover::{Command, Refusal};
+use pointsman_core::{
+    config::Config,
+    failover::{Command, HoldChange, Refusal},
+    fleet::Report,
+};
 use std::sync::Arc;
 
 /// A command that a chain has taken.
@@ -19,8 +23,8 @@ pub(super) struct Accepted {
     /// The active cluster before it.
     from: Option<Arc<str>>,
     warnings: Vec<String>,
-    /// It only serves waiting topics, and has not stepped the machine.
-    gives_up_waiting: bool,
+    /// It only serves waiting topics, or changes the holds.
+    moves_nothing: bool,
 }
 
 impl Chain {
@@ -34,12 +38,15 @@ impl Chain {
         let id = self.id.clone();
         let (caller, reason) = (order.caller.as_deref(), order.reason.as_deref());
         tracing::info!(virtual_cluster = id.name(), caller, reason, "command: {}", order.command);
+        if let Command::Holds(change) = order.command {
+            return self.change_holds(cx, change);
+        }
         if order.give_up_waiting
             && let Some(loss) = self.give_up_waiting(&order.command)
         {
             tracing::warn!(virtual_cluster = id.name(), "{loss}");
             return (
-                Ok(Accepted { from, warnings: vec![loss], gives_up_waiting: true }),
+                Ok(Accepted { from, warnings: vec![loss], moves_nothing: true }),
                 Effects::of([Effect::Decide]),
             );
         }
@@ -68,14 +75,33 @@ impl Chain {
         }
         // A command that moves nothing may have changed the state all the same.
         let effects = effects.then(MoveCall::CheckTransactions).and([Effect::Save]);
-        (Ok(Accepted { from, warnings, gives_up_waiting: false }), effects)
+        (Ok(Accepted { from, warnings, moves_nothing: false }), effects)
+    }
+
+    fn change_holds(&mut self, cx: &Context<'_>, change: HoldChange) -> (Result<Accepted, Refusal>, Effects) {
+        if let Err(refusal) = check_holds_known(cx.others().map(|(_, report)| report)) {
+            return (Err(refusal), Effects::NONE);
+        }
+        let begins = matches!(change, HoldChange::Hold(_) | HoldChange::BeginCopy(..));
+        if begins && self.store_fault(cx).is_some() {
+            return (Err(Refusal::StateNotStored), Effects::NONE);
+        }
+        let mut outcome =
+            Ok(Accepted { from: self.machine.active().cloned(), warnings: Vec::new(), moves_nothing: true });
+        let effects = self.step_with(cx, |machine, moment| {
+            machine.command(Command::Holds(change), moment).unwrap_or_else(|refusal| {
+                outcome = Err(refusal);
+                Vec::new()
+            })
+        });
+        (outcome, effects.and([Effect::Decide]))
     }
 
     /// The answer to a command whose effects have led to the `present` generation.
     pub(super) fn decision(&self, accepted: Accepted, present: u64) -> Decision {
-        let Accepted { from, warnings, gives_up_waiting } = accepted;
+        let Accepted { from, warnings, moves_nothing } = accepted;
         let (machine, chain) = (&self.machine, self.id.own_name().map(Into::into));
-        if gives_up_waiting {
+        if moves_nothing {
             return Decision { generation: present, chain, from, to: None, warnings, preview: None };
         }
         let to = machine.heading().filter(|to| Some(*to) != from.as_ref()).cloned();
@@ -83,6 +109,26 @@ impl Chain {
         let generation = if machine.parting().is_some() { present + 1 } else { machine.since() };
         Decision { generation, chain, from, to, warnings, preview: None }
     }
+}
+
+/// An instance that has just registered has not said its release yet.
+pub(super) fn check_holds_known<'a>(others: impl Iterator<Item = &'a Report>) -> Result<(), Refusal> {
+    match others.filter(|report| !report.knows_holds).map(|report| report.version.is_empty()).min() {
+        None => Ok(()),
+        Some(true) => Err(Refusal::InstanceStarting),
+        Some(false) => Err(Refusal::OlderRelease),
+    }
+}
+
+/// A line for each chain that a new configuration would take off the cluster of an unfinished clean copy.
+pub(super) fn stranded_clean_copies(local: &Local<'_>, new: &Config) -> Vec<String> {
+    let line = |chain: &Chain| {
+        let (topic, active) = chain.machine.clean_copy().zip(chain.machine.active())?;
+        let of = new.virtual_clusters.iter().find(|of| chain.is_of(&of.name))?;
+        let stays = of.chains().iter().any(|chain| chain.clusters.contains(active));
+        (!stays).then(|| format!("virtual_clusters.{}: {active} has the unfinished clean copy of topic {topic}; finish that first", of.name))
+    };
+    local.chains.iter().filter_map(line).collect()
 }
 
 /// The index of the chain that a command is for. The chain has to take commands, and the cluster of the command has to exist.
@@ -125,6 +171,7 @@ fn meant(local: &Local<'_>, of: &VirtualCluster, command: &Command) -> Result<us
     chains.retain(|(at, _)| match command {
         Command::Switch { to, .. } => local.chains[*at].clusters.contains(to),
         Command::Automatic | Command::Failback => local.chains[*at].machine.pinned(),
+        Command::Holds(_) => false,
     });
     match &chains[..] {
         [] => Ok(home),

@@ -371,6 +371,7 @@ async fn launch(
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.spawn_to_end(run::Loop::new(reconciler, readiness).run(events, startup.signals, requests));
     tasks.spawn(reminders::certificates(handle.clone()));
+    tasks.spawn(reminders::holds(handle.clone()));
     tasks.spawn(reminders::differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
     ControlPlane { snapshots, handle, tasks, lost, outdated, permit, peers, migrations }

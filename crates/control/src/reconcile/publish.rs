@@ -97,6 +97,7 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
             Arc::new(OneLog {
                 synchronous: chain.synchronous(),
                 resent,
+                closed: machine.holds().clean_copies.keys().cloned().collect(),
                 ..logs.view(&clusters, active.as_ref())
             })
         }),

@@ -246,7 +246,7 @@ impl<'a> Script<'a> {
     async fn leave(&mut self) -> Result<(), Fault> {
         let (stage, progress, site) = (self.stage, self.progress, &self.sites[SECOND]);
         self.settle(FIRST).await?;
-        stage.stop_failovers().await?;
+        progress.until(async || stage.stop_failovers().await).await?;
         let clean = |topic: &ScratchTopic| Order {
             clean: true,
             topics: [topic.name.clone()].into(),

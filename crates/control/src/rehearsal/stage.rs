@@ -5,14 +5,14 @@ use crate::{
     ControlPlane,
     adoption::leave,
     clock::Clock,
-    handle::{Applied, Handle, Order, Request, ShuttingDown},
+    handle::{Handle, Request, ShuttingDown},
     kafka::Fault,
     replication::verify,
     tasks::Boxed,
 };
 use pointsman_core::{
     config::Config,
-    failover::Command,
+    failover::{Command, Hold, HoldChange, Purpose},
     observe::{
         readiness::Verdict,
         replication::{StandbyCopy, Verification},
@@ -115,8 +115,11 @@ impl Stage {
     /// The command for a planned move to a cluster: a failback to the first one, or else a switch.
     pub(super) async fn command(&self, to: usize) -> Result<(), Fault> {
         let switch = Command::Switch { to: self.name(to).clone(), seen: None, force: false };
-        let order = Order::from(if to == 0 { Command::Failback } else { switch });
-        let decided = self.handle.command(NAME.into(), order).await.map_err(ended)?;
+        self.order(if to == 0 { Command::Failback } else { switch }).await
+    }
+
+    async fn order(&self, command: Command) -> Result<(), Fault> {
+        let decided = self.handle.command(NAME.into(), command).await.map_err(ended)?;
         decided.map(drop).map_err(|why| Fault::transient(format!("the command is refused: {why}")))
     }
 
@@ -170,12 +173,8 @@ impl Stage {
 
     /// As an operator does before `pointsman leave`.
     pub(super) async fn stop_failovers(&self) -> Result<(), Fault> {
-        let mut config = self.config.clone();
-        config.virtual_clusters[0].failover.automatic = false;
-        match self.handle.apply(config).await.map_err(ended)? {
-            Applied::Changed(_) => Ok(()),
-            Applied::Refused(changes) => Err(Fault::lasting(changes.join("; "))),
-        }
+        let hold = Hold { purpose: Purpose::Leaving, reason: None, caller: None, since_ms: Clock::unix_ms() };
+        self.order(Command::Holds(HoldChange::Hold(hold))).await
     }
 
     /// One step of `pointsman leave`. It fails unless that says *ready*.
@@ -185,9 +184,9 @@ impl Stage {
         Box::pin(async move {
             let virtual_cluster = virtual_cluster.ok_or_else(|| ended(ShuttingDown))?;
             let report = watch::Sender::new(leave::report::Report::default());
-            Box::pin(leave::run((&handle, clock), &virtual_cluster, &order, &report))
-                .await
-                .map_err(Fault::lasting)?;
+            // Its own clients stay connected.
+            let around = leave::Around { handle: &handle, clock, metrics: None };
+            Box::pin(leave::run(around, &virtual_cluster, &order, &report)).await.map_err(Fault::lasting)?;
             report.send_modify(|report| report.end(&order, Ok(())));
             let report = report.borrow();
             require(report.state == leave::report::Outcome::Ready, || {

@@ -15,3 +15,21 @@ pub(crate) async fn certificates(handle: Handle) {
         warnings(&status.certificates).for_each(|warning| tracing::warn!("{warning}"));
     }
 }
+
+/// Logs each hour which chains are held.
+pub(crate) async fn holds(handle: Handle) {
+    loop {
+        tokio::time::sleep(DAY / 24).await;
+        let Ok(status) = handle.status().await else { return };
+        for of in &status.virtual_clusters {
+            for (chain, _) in of.chains().filter(|(_, chain)| chain.holds.is_some()) {
+                let (virtual_cluster, chain) = (&*of.name, Some(chain).filter(|name| !name.is_empty()));
+                tracing::warn!(
+                    virtual_cluster,
+                    chain,
+                    "automatic failover is held; `pointsman status` says why"
+                );
+            }
+        }
+    }
+}

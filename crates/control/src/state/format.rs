@@ -13,6 +13,8 @@
 //! Only an [amendment](super::amendment) has format 9. It needs `Report::reads_amendments`.
 //!
 //! Format 10 has standbys that are in sync except for some topics, or topics that wait. It needs `Report::knows_partial_outages`.
+//!
+//! Format 11 has a chain with holds. It needs `Report::knows_holds`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -30,7 +32,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 10;
+pub(super) const NEWEST: u64 = 11;
 
 /// No whole state has this format.
 pub(super) const AMENDMENT: u64 = 9;
@@ -89,6 +91,9 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
+        if self.chains.values().any(|chain| !chain.failover.holds.is_empty()) {
+            return 11;
+        }
         if self
             .chains
             .values()

@@ -1,5 +1,6 @@
 //! What an operator may want, and why it may be refused.
 
+use super::HoldChange;
 use std::sync::Arc;
 
 /// What an operator wants.
@@ -21,6 +22,8 @@ pub enum Command {
     /// Give the decision back to the policy: a preferred cluster that has had quorum for `hold` takes over again, at once
     /// if it already has.
     Automatic,
+    /// Begin or end a hold. All instances of a fleet must know this command.
+    Holds(HoldChange),
 }
 
 impl std::fmt::Display for Command {
@@ -30,6 +33,7 @@ impl std::fmt::Display for Command {
             Self::Switch { to, force: true, .. } => write!(f, "switch to {to}, by force"),
             Self::Failback => f.write_str("fail back"),
             Self::Automatic => f.write_str("automatic again"),
+            Self::Holds(change) => change.fmt(f),
         }
     }
 }
@@ -76,6 +80,15 @@ pub enum Refusal {
     /// The logs have reached a limit on spans, most of all those of this topic.
     #[error("the logs have too many spans, most of all in topic {0}")]
     TooManySpans(Arc<str>),
+    /// This topic has records twice until its clean copy is finished.
+    #[error("the clean copy of topic {0} is unfinished")]
+    CleanCopy(Arc<str>),
+    /// An instance of the fleet would ignore a hold.
+    #[error("an instance runs a release without holds")]
+    OlderRelease,
+    /// It is not known yet whether one would.
+    #[error("an instance is starting")]
+    InstanceStarting,
     /// A single instance could not store the switch of a replicated chain.
     #[error("the state cannot be stored")]
     StateNotStored,
@@ -102,6 +115,9 @@ impl Refusal {
             Self::NotPinned => "not_pinned",
             Self::EachSlotAlone => "each_slot_alone",
             Self::TooManySpans(_) => "too_many_spans",
+            Self::CleanCopy(_) => "clean_copy",
+            Self::OlderRelease => "older_release",
+            Self::InstanceStarting => "instance_starting",
             Self::StateNotStored => "state_not_stored",
             Self::NoLeader => "no_leader",
             Self::NoAnswer => "no_answer",
@@ -124,10 +140,14 @@ impl Refusal {
             }
             Self::Outdated { .. } => "look at the status again, and decide anew",
             Self::NothingPreferred => "see the brokers of the preferred clusters in the status",
-            Self::Switching => "ask again in a moment",
+            Self::Switching | Self::InstanceStarting => "ask again in a moment",
             Self::NotPinned => "nothing to do: the policy decides already",
             Self::EachSlotAlone => "use `scope: cluster` to switch by command",
             Self::TooManySpans(_) => "wait for the retention of that topic, or delete its oldest records",
+            Self::CleanCopy(_) => {
+                "wait for it, or repeat `pointsman leave --clean`; after `force` that topic has records twice, and stays closed"
+            }
+            Self::OlderRelease => "upgrade all instances first",
             Self::StateNotStored => "repair the state file's disk, or etcd; the status has the error",
             Self::NoLeader => "see the fleet in the status, and check etcd",
             Self::NoAnswer => "see in the status whether the command was carried out",

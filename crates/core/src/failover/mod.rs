@@ -24,6 +24,8 @@
 mod command;
 mod drained;
 mod following;
+mod holding;
+mod holds;
 pub mod moves;
 mod parting;
 mod policy;
@@ -37,6 +39,7 @@ mod tests;
 
 pub use command::{Command, Refusal};
 pub use drained::{Drained, Ended};
+pub use holds::{CleanCopy, Hold, HoldChange, Holds, Purpose};
 pub use policy::Unready;
 pub use rescue::Rescue;
 pub use saved::{Phases, Placeholder, Saved, SavedPlaceholders, SavedRenewal};
@@ -112,6 +115,7 @@ pub struct Machine {
     former_pins: Vec<Arc<str>>,
     /// An operator chose the active cluster without quorum, and it has had none since: that is no reason to leave it.
     forced: bool,
+    holds: Holds,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -199,6 +203,7 @@ impl Machine {
             pinned: false,
             former_pins: Vec::new(),
             forced: false,
+            holds: Holds::default(),
         }
     }
 
@@ -238,7 +243,8 @@ impl Machine {
 
     /// How long a preferred cluster must have quorum before the chain fails back to it; `None`: it does so by command only.
     pub fn failback_after(&self) -> Option<Duration> {
-        (self.rules.failback == Failback::Automatic && !self.pinned()).then_some(self.rules.hold)
+        let is_free = !self.pinned() && self.holds.is_empty();
+        (self.rules.failback == Failback::Automatic && is_free).then_some(self.rules.hold)
     }
 
     /// The clusters that a switch in progress leaves and is meant for, if nothing forces it.
@@ -312,6 +318,10 @@ impl Machine {
             Command::Failback => (self.check_failback()?, false),
             Command::Automatic => {
                 self.unpin()?;
+                return Ok(self.decide(None, moment));
+            }
+            Command::Holds(change) => {
+                self.change_holds(change)?;
                 return Ok(self.decide(None, moment));
             }
         };

@@ -24,9 +24,13 @@ impl Machine {
     }
 
     /// The cluster to activate while none is: the first that has quorum, once those before it are known to have none.
-    /// Without automatic failover only the first of the chain. The source of copies comes before all.
+    /// Without automatic failover only the first of the chain. The source of copies comes before all. A held chain waits for its last cluster.
     pub(super) fn first_eligible(&self) -> Option<Arc<str>> {
-        let candidates = if self.rules.automatic { self.chain.len() } else { 1 };
+        let last = self.source.as_ref().or(self.last.as_ref());
+        if let Some(last) = last.filter(|last| !self.holds.is_empty() && self.chain.contains(last)) {
+            return (self.standing(last) == Standing::Quorum).then(|| last.clone());
+        }
+        let candidates = if self.fails_over() { self.chain.len() } else { 1 };
         let source = self.source.iter().filter(|source| self.chain.contains(source));
         let decided = source
             .chain(self.chain.iter().take(candidates))
@@ -36,7 +40,8 @@ impl Machine {
 
     /// Whether a failback can leave the active cluster at some time. `automatic: false` does not prevent one.
     pub fn may_fail_back(&self) -> bool {
-        self.rules.failback == Failback::Automatic && !self.pinned && self.active() != self.chain.first()
+        let is_free = !self.pinned && self.holds.is_empty();
+        self.rules.failback == Failback::Automatic && is_free && self.active() != self.chain.first()
     }
 
     /// Where a failover from this cluster would go.
@@ -52,7 +57,7 @@ impl Machine {
             if self.forced {
                 return None;
             }
-            return self.rules.automatic.then(|| (self.fallback(active).cloned(), Reason::QuorumLost));
+            return self.fails_over().then(|| (self.fallback(active).cloned(), Reason::QuorumLost));
         }
         let (at, to) = self.failback_at(active)?;
         (now >= at).then_some((Some(to), Reason::Failback))
@@ -107,7 +112,7 @@ impl Machine {
     /// When to fail back, and to which cluster, if everything stays as it is.
     pub(super) fn failback_at(&self, active: &str) -> Option<(Now, Arc<str>)> {
         let unwanted = self.rules.failback == Failback::Manual || self.pinned || self.full_topic.is_some();
-        if unwanted || self.trailing() || self.standing(active) == Standing::Lost {
+        if unwanted || !self.holds.is_empty() || self.trailing() || self.standing(active) == Standing::Lost {
             return None;
         }
         let preferred = self.chain.iter().take_while(|c| &***c != active);
@@ -144,7 +149,7 @@ impl Machine {
         if self.standing(&to) != Standing::Quorum && !force {
             return Err(Refusal::NoQuorum(to));
         }
-        if force { Ok(to) } else { self.check_spans().and_then(|()| self.check_ends(to)) }
+        if force { Ok(to) } else { self.check_move(to) }
     }
 
     pub(super) fn check_failback(&self) -> Result<Arc<str>, Refusal> {
@@ -152,7 +157,15 @@ impl Machine {
         let preferred = self.chain.iter().take_while(|c| Some(*c) != self.active());
         let mut with_quorum = preferred.filter(|c| self.standing(c) == Standing::Quorum);
         let to = with_quorum.next().cloned().ok_or(Refusal::NothingPreferred)?;
-        self.check_spans().and_then(|()| self.check_ends(to))
+        self.check_move(to)
+    }
+
+    fn check_move(&self, to: Arc<str>) -> Result<Arc<str>, Refusal> {
+        if let Some(topic) = self.clean_copy() {
+            return Err(Refusal::CleanCopy(topic.clone()));
+        }
+        self.check_spans()?;
+        self.check_ends(to)
     }
 
     /// A command that leaves a lost cluster is a failover, so it needs no room.
@@ -173,7 +186,7 @@ impl Machine {
         Ok(())
     }
 
-    fn check_phase(&self) -> Result<(), Refusal> {
+    pub(super) fn check_phase(&self) -> Result<(), Refusal> {
         let waits = self.parting().is_some();
         let switching = matches!(self.phase, super::Phase::Closing(..)) || self.trailing() || waits;
         if switching { Err(Refusal::Switching) } else { Ok(()) }

@@ -44,6 +44,6 @@ impl Machine {
         self.rescue
             .due
             .clone()
-            .filter(|to| self.rules.automatic && self.parting.is_none() && self.can_fail_over_to(to))
+            .filter(|to| self.fails_over() && self.parting.is_none() && self.can_fail_over_to(to))
     }
 }

@@ -1,6 +1,6 @@
 //! What of a machine survives a restart.
 
-use super::{Machine, PendingSwitch, Phase, Reason, Term};
+use super::{Holds, Machine, PendingSwitch, Phase, Reason, Term};
 use crate::{Now, TopicPartition, config::FailoverConfig};
 use std::sync::Arc;
 
@@ -25,6 +25,9 @@ pub struct Saved {
     /// Consumers have not followed to the active cluster yet.
     #[serde(default)]
     pub trailing: bool,
+    /// An older release would ignore them, so they need a state format of their own.
+    #[serde(default, skip_serializing_if = "Holds::is_empty")]
+    pub holds: Holds,
     /// Only in a fleet: how far a switch is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phases: Option<Box<Phases>>,
@@ -97,6 +100,7 @@ impl Machine {
             pinned: self.pinned,
             forced: self.forced,
             trailing: self.trailing(),
+            holds: self.holds.clone(),
             ..Saved::default()
         }
     }
@@ -115,6 +119,7 @@ impl Machine {
         }
         machine.pinned = saved.pinned;
         machine.forced = saved.forced;
+        machine.holds = saved.holds.clone();
         machine.activated = now;
         if let Some(active) = saved.active.as_ref().filter(|a| machine.chain.contains(a)) {
             // Consumers who had not followed do so now, because nobody knows what they have read. The epoch base is the one that was reserved

@@ -1,6 +1,7 @@
 //! Every transition of the machine, driven by hand.
 
 mod drain;
+mod holds;
 mod parting;
 
 use super::*;

@@ -69,6 +69,8 @@ pub struct Report {
     pub resumes_transactions: bool,
     /// Its release reads state format 10, and takes part in a rescue.
     pub knows_partial_outages: bool,
+    /// Its release reads state format 11, and commands about holds.
+    pub knows_holds: bool,
     /// `None`: it has no permit, or its release does not wait for a synchronous standby in place of other instances.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenure: Option<Tenure>,

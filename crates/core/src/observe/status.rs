@@ -21,7 +21,7 @@ use super::{
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
     config::{Positions, Scope},
-    failover::{Ended, Reason},
+    failover::{Ended, Holds, Reason},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -282,6 +282,9 @@ pub struct ChainStatus {
     pub active: Option<Arc<str>>,
     /// Whether an operator's command holds the active cluster, so that no automatic failback leaves it.
     pub pinned: bool,
+    /// What keeps it from an automatic failover or failback. It is missing if nothing does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub holds: Option<Holds>,
     /// Transactions that are open now.
     pub open_transactions: usize,
     /// The cluster that a planned switch leads to, while it waits for them to end.

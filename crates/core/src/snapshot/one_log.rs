@@ -21,6 +21,8 @@ pub struct OneLog {
     pub logs: Logs,
     /// Which topics their spans refer to.
     pub topics: Arc<Topics>,
+    /// The topics whose clean copy is unfinished. Clients wait for them.
+    pub closed: Vec<Arc<str>>,
     /// What readers leave behind on clusters that cannot be read. Shared between snapshots.
     pub passed: Arc<Passed>,
     /// The clusters that are left out and can come back. Nobody waits for one that was removed from the chain.

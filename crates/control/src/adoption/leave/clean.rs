@@ -5,18 +5,22 @@
 
 use super::{
     checkpoint::{self, Checkpoint, Overrides},
-    groups,
+    groups, job,
     readback::{self, start_of},
-    report::TopicState,
+    report::{Order, TopicState},
     site::{self, Site, retried},
     topics::{self, Flaws, REORDERED},
 };
-use crate::kafka::{
-    ACKS_MS, Brokers, Cause, Fault, Side,
-    admin::{
-        ANY,
-        groups::{Commit, Commits},
-        topics::Setting,
+use crate::{
+    console::clients,
+    handle::lists::List,
+    kafka::{
+        ACKS_MS, Brokers, Cause, Fault, Side,
+        admin::{
+            ANY,
+            groups::{Commit, Commits},
+            topics::Setting,
+        },
     },
 };
 use pointsman_core::{
@@ -61,30 +65,69 @@ enum Outcome {
     Unchanged(Fault),
 }
 
-pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, accept_loss: bool) -> Result<(), Fault> {
+pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, order: &Order) -> Result<(), Fault> {
+    let earlier = site.chain.holds.clean_copies.get(topic);
+    if order.resumes.is_some() && order.resumes != earlier.map(|copy| copy.attempt) {
+        return Ok(());
+    } else if let Some(copy) = earlier.filter(|copy| copy.term != site.chain.term) {
+        return give_up(site, topic, copy.attempt, order.accept_loss).await;
+    }
     let (unfinished, mut flaws) = (checkpoint::load(site).await?, Flaws::new());
     let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
-    match found.state {
-        TopicState::Fit => return Ok(()),
-        TopicState::Blocked => return refuse(topic, &found.reason.unwrap_or_default()),
-        TopicState::NeedsCopy if site.chain.is_automatic => {
-            return refuse(
-                topic,
-                "a failover would serve half a copy: set `failover: { automatic: false, failback: manual }`, and reload",
-            );
-        }
-        TopicState::NeedsCopy => {}
+    match (found.state, earlier) {
+        (TopicState::Fit, None) => return Ok(()),
+        (TopicState::Fit, Some(copy)) => return job::end(site, topic, copy.attempt).await,
+        (TopicState::Blocked, _) => return refuse(topic, &found.reason.unwrap_or_default()),
+        (TopicState::NeedsCopy, _) => {}
     }
     let logs = Vec::from_iter(flaws.into_keys());
     check_stopped(site, topic, &logs).await?;
-    let why = match replace(site, topic, &logs, accept_loss).await {
-        Ok(Outcome::Replaced) => return Ok(()),
-        Ok(Outcome::Unchanged(why)) => format!("{why}. The topic is unchanged"),
+    let why = match replace(site, topic, &logs, order.accept_loss).await {
+        Ok(Outcome::Replaced) => return job::end(site, topic, site.id).await,
+        Ok(Outcome::Unchanged(why)) => {
+            let left = job::end(site, topic, site.id).await.err();
+            let closed =
+                left.map(|fault| format!(", but may stay closed until you repeat the step: {fault}"));
+            format!("{why}. The topic is unchanged{}", closed.unwrap_or_default())
+        }
         Err(why) => {
             format!("{why}. Its clean copy is unfinished: repeat the step before any application starts")
         }
     };
     refuse(topic, &why)
+}
+
+/// After a switch the copy looks like its originals, and the offsets in its checkpoints are those of another cluster. Nothing is deleted.
+async fn give_up(
+    site: &mut Site<'_>,
+    topic: &Arc<str>,
+    attempt: u64,
+    accept_loss: bool,
+) -> Result<(), Fault> {
+    if !accept_loss {
+        return refuse(
+            topic,
+            "a forced switch has interrupted its clean copy, so it can have records twice, and a table older values: \
+             add --accept-loss to open it as it is",
+        );
+    }
+    let mut checkpoints = checkpoint::load(site).await?;
+    checkpoints.retain(|(name, _), _| name == topic);
+    for (name, value) in checkpoints.values().take(1).flat_map(|known| &known.restore) {
+        site.warn(&format!(
+            "topic {topic} had {name}={} before its copy",
+            value.as_deref().unwrap_or("the default")
+        ));
+    }
+    let logs = Vec::from_iter(checkpoints.into_keys());
+    if !logs.is_empty() {
+        checkpoint::store(site, &logs, |_| None).await?;
+    }
+    site.warn(&format!(
+        "topic {topic} can have records twice, and its retention, compaction and limits on timestamps may still be off: \
+         repair its records, and then its settings"
+    ));
+    job::end(site, topic, attempt).await
 }
 
 fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
@@ -95,6 +138,7 @@ async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[TopicParti
     stopped_groups(site, topic).await?;
     let before = site.brokers.offsets(logs).await;
     sleep(QUIET).await;
+    check_no_reader(site, topic).await?;
     for log in logs {
         let end = site.offsets(log).await?.end;
         if before.get(log).is_some_and(|before| before.end < end) {
@@ -104,6 +148,24 @@ async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[TopicParti
         }
     }
     Ok(())
+}
+
+/// A reader that uses `assign` is in no group, and its position would not be translated.
+async fn check_no_reader(site: &mut Site<'_>, topic: &str) -> Result<(), Fault> {
+    let Some(metrics) = site.metrics else { return Ok(()) };
+    let (others, missing) =
+        site.handle.list_of_others(List::Clients, Some(true)).await.lists::<clients::Connected>();
+    for warning in missing {
+        site.warn(&format!("not all readers are known: {warning}"));
+    }
+    let lists = others.into_iter().map(|(_, list)| list).chain([clients::connected(metrics)]);
+    let mut all = lists.flat_map(|mut list| list.remove(site.chain.id.virtual_cluster()).unwrap_or_default());
+    match all.find(|(_, client)| client.topics.get(topic).is_some_and(|used| used.consumes)) {
+        Some(((id, _, address), _)) => Err(Fault::lasting(format!(
+            "client {id:?} at {address} has read topic {topic}, and is still connected: stop it first"
+        ))),
+        None => Ok(()),
+    }
 }
 
 async fn stopped_groups(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<groups::Group>, Fault> {
@@ -150,7 +212,11 @@ async fn replace(
     let (restore, mut copies) = claim(site, logs, &present).await?;
     let due = Vec::from_iter(logs.iter().filter(|log| !copies.contains_key(*log)).cloned());
     let mut standbys = following(site, logs);
-    match prepare(site, logs, &restore, &mut standbys).await {
+    let prepared = async {
+        job::begin(site, topic).await?;
+        prepare(site, logs, &restore, &mut standbys).await
+    };
+    match prepared.await {
         Err(why) if logs.iter().all(|log| !begun.contains_key(log)) => {
             return undo(site, logs, restore).await.map(|()| Outcome::Unchanged(why));
         }
@@ -171,6 +237,7 @@ async fn replace(
     await_standbys(site, &mut standbys, &copies, |own, copy| (own.end, copy.end)).await?;
     checkpoint::check_owned(site, logs).await?;
     translate(site, topic, &copies).await?;
+    check_no_reader(site, topic).await?;
     check_unchanged(site, &whole).await?;
     checkpoint::check_owned(site, logs).await?;
     delete_originals(site, &copies).await?;

@@ -1,4 +1,4 @@
-//! The last step of leaving: removes Pointsman's topics and adaptations from a cluster. No instance may run, because it would make them again.
+//! The last step of leaving: removes Pointsman's topics, groups and adaptations from a cluster. No instance may run, because it would make them again.
 
 use super::{checkpoint, unfit};
 use crate::{
@@ -7,11 +7,13 @@ use crate::{
     state::{State, copies},
 };
 use pointsman_core::{
-    access::reserved::{CANARY_TOPIC, COPY_GROUP, is_of_rehearsal},
+    access::reserved::{CANARY_TOPIC, COPY_GROUP, is_group, is_of_rehearsal},
     config::{Address, ClusterConfig},
     log::settings::is_harmless,
+    support::error::{GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND},
 };
 use pointsman_socket::Dialer;
+use pointsman_wire::{ApiKey, Struct, Value};
 use std::{sync::Arc, time::Duration};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -22,6 +24,8 @@ const SUFFIXES: [&str; 6] = ["", "-instances", "-journal", "-migrations", "-orig
 pub struct Remains {
     /// Its own topics.
     pub topics: Vec<Arc<str>>,
+    /// Its own groups, each with its coordinator.
+    pub groups: Vec<(String, Address)>,
     /// The overrides that it has set, and no user has.
     pub adaptations: Vec<Adaptation>,
     /// A connection would not outlast a long check of the topics.
@@ -80,7 +84,7 @@ impl Remains {
             let commits = within(DEADLINE, Admin::Broker(&mut coordinator).committed(COPY_GROUP)).await?;
             if let Some((topic, _)) = checkpoint::parse(commits).keys().next() {
                 return Err(CallError::Unanswered(format!(
-                    "the clean copy of topic {topic} is unfinished: start Pointsman, and repeat that"
+                    "the clean copy of topic {topic} is unfinished: start Pointsman, and run `pointsman leave --clean --topic {topic}`"
                 )));
             }
         }
@@ -94,8 +98,15 @@ impl Remains {
         };
         let (topics, others): (_, Vec<_>) =
             seen.topics.iter().map(|topic| topic.name.clone()).partition(is_own);
+        let mut groups = Vec::new();
+        for (_, address, _) in seen.brokers.iter().filter(|_| has_commits) {
+            let mut broker = live::open(&dialer, address, DEADLINE).await?;
+            let listed = within(DEADLINE, Admin::Broker(&mut broker).groups()).await?;
+            let own = listed.into_iter().filter(|(group, _)| is_group(group));
+            groups.extend(own.map(|(group, _)| (group, address.clone())));
+        }
         let side = unfit::side(&cluster.name, dialer, &seen);
-        let mut remains = Self { topics, adaptations: Vec::new(), controller, side };
+        let mut remains = Self { topics, groups, adaptations: Vec::new(), controller, side };
         for some in others.chunks(live::settings::AT_ONCE) {
             remains.find_adaptations(&mut any, state, some).await?;
         }
@@ -139,11 +150,11 @@ impl Remains {
         Ok(())
     }
 
-    /// Removes the topics, and the adaptations that are not needed.
+    /// Removes the topics, the groups, and the adaptations that are not needed. Returns the groups that its user may not delete.
     ///
     /// # Errors
     /// The cluster refuses, or does not answer. Some may be removed by then.
-    pub async fn remove(self) -> Result<(), CallError> {
+    pub async fn remove(self) -> Result<Vec<String>, CallError> {
         let mut controller = live::open(&self.side.dialer, &self.controller, DEADLINE).await?;
         let mut admin = Admin::Broker(&mut controller);
         for Adaptation { topic, name, intent, .. } in
@@ -154,7 +165,19 @@ impl Remains {
         for topic in &self.topics {
             within(DEADLINE, admin.delete(topic, 20_000)).await?;
         }
-        Ok(())
+        let mut kept = Vec::new();
+        for (group, coordinator) in self.groups {
+            let mut broker = live::open(&self.side.dialer, &coordinator, DEADLINE).await?;
+            let request = Struct::new().with("GroupsNames", vec![Value::from(&*group)]);
+            match within(DEADLINE, Admin::Broker(&mut broker).call(ApiKey::DELETE_GROUPS, 0..=2, request))
+                .await
+            {
+                Ok(_) | Err(CallError::Code { code: GROUP_ID_NOT_FOUND, .. }) => {}
+                Err(CallError::Code { code: GROUP_AUTHORIZATION_FAILED, .. }) => kept.push(group),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(kept)
     }
 }
 

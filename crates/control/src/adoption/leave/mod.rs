@@ -6,6 +6,8 @@
 //! | `groups.rs` | gives stopped groups their commits in the cluster's own offsets |
 //! | `clean.rs` | replaces the records of a partition by those that clients of Pointsman get |
 //! | `checkpoint.rs` | remembers on the cluster how far that is |
+//! | `job.rs` | closes the topic and holds the chain meanwhile |
+//! | `resume.rs` | goes on when its process has ended |
 //! | `readback.rs` | checks that the copy is still whole |
 //! | `unfit.rs` | finds unfit topics by the stored state, for the last step |
 //! | `finish.rs` | removes Pointsman's topics and adaptations, when it has stopped |
@@ -14,19 +16,21 @@ mod checkpoint;
 mod clean;
 pub mod finish;
 mod groups;
+mod job;
 mod readback;
 pub(crate) mod report;
+pub mod resume;
 mod site;
 mod topics;
 mod unfit;
 
 use crate::{
-    clock::Clock,
     handle::{Handle, Request, served::ServedChain},
     kafka::Fault,
 };
 use pointsman_core::snapshot::VirtualCluster;
 use report::{Order, Report};
+pub(crate) use site::Around;
 use site::Site;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::sleep};
@@ -36,11 +40,12 @@ const WATCHED: Duration = Duration::from_millis(100);
 
 /// Carries out a step on all chains of a virtual cluster. A switch ends it.
 pub(crate) async fn run(
-    (handle, clock): (&Handle, Clock),
+    around: Around<'_>,
     virtual_cluster: &Arc<VirtualCluster>,
     order: &Order,
     report: &watch::Sender<Report>,
 ) -> Result<(), String> {
+    let handle = around.handle;
     let chains = served(handle, virtual_cluster).await;
     if chains.len() < virtual_cluster.chains.iter().filter(|chain| !chain.clusters.is_empty()).count() {
         return Err("a chain is switching, or has no active cluster: repeat the step".into());
@@ -55,11 +60,16 @@ pub(crate) async fn run(
         for chain in &chains {
             handle.poll_topics(chain.active.cluster.name.clone()).await;
         }
-        if let Some(topic) = order.topics.iter().find(|topic| !chains.iter().any(|chain| has(chain, topic))) {
+        let is_known = |chain: &ServedChain, topic: &str| {
+            has(chain, topic) || chain.holds.clean_copies.contains_key(topic)
+        };
+        if let Some(topic) =
+            order.topics.iter().find(|topic| !chains.iter().any(|chain| is_known(chain, topic)))
+        {
             return Err(format!("there is no topic {topic:?}"));
         }
         for chain in &chains {
-            let mut site = Site::new(chain, (handle, clock), report);
+            let mut site = Site::new(chain, around, report);
             Box::pin(step(&mut site, order)).await.map_err(Fault::words)?;
         }
         let is_missing = |name: &&Arc<str>| report.borrow().groups.iter().all(|found| found.group != **name);
@@ -70,7 +80,10 @@ pub(crate) async fn run(
             .map_or(Ok(()), |group| Err(format!("group {group:?} has no commits")))
     };
     tokio::select! {
-        () = switch => Err("a switch has interrupted the step: switch back, and repeat it".into()),
+        () = switch => Err(match order.clean {
+            true => "a switch has interrupted the step: repeat it to see what is left to do".into(),
+            false => "a switch has interrupted the step: switch back, and repeat it".into(),
+        }),
         result = work => result,
     }
 }
@@ -93,11 +106,22 @@ async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
         |topic: &&Arc<str>| has(chain, topic) && (order.topics.is_empty() || order.topics.contains(*topic));
     let mut names = BTreeSet::from_iter(all.filter(is_wanted).cloned());
     if chain.is_automatic {
-        site.warn("a failover or failback would leave direct clients behind: set `failover: { automatic: false, failback: manual }`, and reload");
+        site.warn("a failover or failback would leave direct clients behind: run `pointsman failover hold --for leaving`");
     }
     if order.clean && !order.dry_run {
+        for (topic, copy) in &chain.holds.clean_copies {
+            let exists = chain.active.topic_id(topic).is_some() && has(chain, topic);
+            if order.topics.contains(topic) && !exists && order.accept_loss {
+                job::end(site, topic, copy.attempt).await?;
+                names.remove(topic);
+            } else if order.topics.contains(topic) && !exists {
+                return Err(Fault::lasting(format!(
+                    "topic {topic} has vanished during its clean copy: if it was deleted, add --accept-loss"
+                )));
+            }
+        }
         for topic in &names {
-            Box::pin(clean::run(site, topic, order.accept_loss)).await?;
+            Box::pin(clean::run(site, topic, order)).await?;
         }
     }
     if !order.groups.is_empty() {

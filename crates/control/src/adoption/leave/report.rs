@@ -13,8 +13,11 @@ pub(crate) struct Order {
     pub(crate) dry_run: bool,
     /// Give the named topics a clean copy where they need one. Their applications must be stopped.
     pub(crate) clean: bool,
-    /// Finish a clean copy although the topic has lost records since it began.
+    /// Finish a clean copy although the topic has lost records since it began, or give one up after a forced switch.
     pub(crate) accept_loss: bool,
+    /// The attempt that this step continues by itself. It makes no copy if that one has ended.
+    #[serde(skip)]
+    pub(crate) resumes: Option<u64>,
     /// Only these topics; default: all.
     pub(crate) topics: BTreeSet<Arc<str>>,
     /// Only these groups, and the topics in which they have committed; default: all.
@@ -55,7 +58,7 @@ pub(crate) struct TopicReport {
     /// The cluster that direct clients connect to.
     pub(super) cluster: Arc<str>,
     pub(super) state: TopicState,
-    /// Whether direct readers see the offsets that clients of Pointsman see.
+    /// Whether direct readers see the offsets that clients of Pointsman have stored. A clean copy changes them.
     pub(super) same_offsets: bool,
     /// Tombstones that only take an offset.
     pub(super) fillers: u64,

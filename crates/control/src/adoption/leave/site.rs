@@ -5,6 +5,7 @@ use crate::{
     clock::Clock,
     handle::{Handle, served::ServedChain},
     kafka::{Brokers, Fault, Side, admin::groups::Commits},
+    metrics::AllMetrics,
     tasks::spawn_blocking,
 };
 use pointsman_core::{
@@ -30,6 +31,15 @@ use tokio::{
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// What a step uses of its process.
+#[derive(Clone, Copy)]
+pub(crate) struct Around<'a> {
+    pub(crate) handle: &'a Handle,
+    pub(crate) clock: Clock,
+    /// They list the connected clients. `None`: those do not stop a clean copy.
+    pub(crate) metrics: Option<&'a AllMetrics>,
+}
+
 /// One chain during a step.
 pub(super) struct Site<'a> {
     /// A random number that tells this step from those of other instances.
@@ -38,6 +48,7 @@ pub(super) struct Site<'a> {
     pub(super) brokers: Brokers,
     pub(super) handle: &'a Handle,
     pub(super) clock: Clock,
+    pub(super) metrics: Option<&'a AllMetrics>,
     pub(super) report: &'a watch::Sender<Report>,
 }
 
@@ -80,11 +91,11 @@ impl Patience {
 impl<'a> Site<'a> {
     pub(super) fn new(
         chain: &'a ServedChain,
-        (handle, clock): (&'a Handle, Clock),
+        Around { handle, clock, metrics }: Around<'a>,
         report: &'a watch::Sender<Report>,
     ) -> Self {
         let id = RandomState::new().hash_one(report.borrow().id);
-        Self { id, chain, brokers: Brokers::new(&chain.active), handle, clock, report }
+        Self { id, chain, brokers: Brokers::new(&chain.active), handle, clock, metrics, report }
     }
 
     pub(super) fn warn(&self, warning: &str) {

@@ -8,7 +8,10 @@ use super::{
 use crate::kafka::{Brokers, Fault};
 use pointsman_core::{
     TopicPartition,
-    log::{self, ClusterId, OPEN, Places, Stage, copy::Original},
+    log::{
+        self, ClusterId, OPEN, Places, Stage,
+        copy::{Fetched, Original},
+    },
 };
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
@@ -35,6 +38,11 @@ pub(super) async fn inspect(
     report.reason = report
         .reason
         .or((present < count).then(|| "the cluster lacks the topic, or some of its partitions".into()));
+    if site.chain.holds.clean_copies.get(topic).is_some_and(|copy| copy.term != site.chain.term) {
+        report.reason = Some(
+            "a forced switch has interrupted its clean copy: repeat that to see what is left to do".into(),
+        );
+    }
     for log in logs.iter().filter(|_| report.reason.is_none()) {
         originals.extend(Original::new(&site.log(log), site.offsets(log).await?));
     }
@@ -48,12 +56,13 @@ pub(super) async fn inspect(
         let (fillers, after_fillers) =
             fillers(&mut site.brokers, &log, original.offsets.start..original.copies_end).await?;
         report.fillers += fillers;
+        report.same_offsets = report.same_offsets && !begins_with_copy(site, &log, &original.offsets).await?;
         report.hidden += original.hidden().map(|hidden| hidden.end.abs_diff(hidden.start)).sum::<u64>();
         let mut fit_from = after_fillers.max(original.hidden().last().map(|hidden| hidden.end));
         if unfinished.contains_key(&log) {
             (fit_from, report.reason) = (
                 Some(OPEN),
-                Some("its clean copy is unfinished: repeat that before any application starts".into()),
+                Some("its clean copy is unfinished: wait for it, or repeat it if it has failed".into()),
             );
         }
         if let Some(offset) = fit_from {
@@ -62,6 +71,20 @@ pub(super) async fn inspect(
         }
     }
     Ok(report)
+}
+
+/// A clean copy has given its records new offsets.
+async fn begins_with_copy(
+    site: &mut Site<'_>,
+    log: &TopicPartition,
+    offsets: &Range<i64>,
+) -> Result<bool, Fault> {
+    if offsets.start == 0 || offsets.is_empty() {
+        return Ok(false);
+    }
+    let is_copy =
+        |fetched: &Fetched| Ok(fetched.batches()?.first().is_some_and(|batch| batch.clean_base().is_some()));
+    Ok(site.read((log, offsets.start), false, is_copy).await?.0)
 }
 
 /// Why the active cluster may lack records of a partition.

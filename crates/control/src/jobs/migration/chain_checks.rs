@@ -20,6 +20,9 @@ use std::sync::Arc;
 /// Fails while records of a chain may still get new numbers. No other chain could give them any.
 pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
     let Some(logs) = &chain.one_log else { return Ok(()) };
+    if let Some(topic) = topics.iter().find(|topic| logs.closed.contains(topic)) {
+        return Err(Stop::Refused("its clean copy is unfinished: finish that first".into()).of(topic));
+    }
     let is_read = |id: ClusterId| chain.replication != Replication::MirrorMaker2 || id == logs.clusters.home;
     for (id, term) in logs.terms.iter().filter(|(id, _)| is_read(*id)) {
         let name = &term.cluster.name;

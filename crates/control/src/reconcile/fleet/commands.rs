@@ -1,7 +1,7 @@
 //! Commands in a fleet: switches and orders for migrations, on their [way to the leader](pointsman_core::fleet::Relayed). Its own go the same way.
 
 use super::super::{
-    command::target_of,
+    command::{check_holds_known, target_of},
     context::Local,
     membership::{Commands, Fleet},
     relay::Question,
@@ -12,7 +12,7 @@ use crate::{
     state::chain_id::ChainId,
 };
 use pointsman_core::{
-    failover::Refusal,
+    failover::{Command, Refusal},
     fleet::{Answer, Forwarded},
 };
 use std::sync::Arc;
@@ -31,6 +31,12 @@ impl Fleet {
             Ok(at) => local.chains[at].id.name().into(),
             Err(error) => return drop(reply.send(Err(error))),
         };
+        // An older release drops a whole report that has a command which it does not know.
+        if matches!(command, Command::Holds(_))
+            && let Err(why) = check_holds_known(self.others().map(|(_, report)| report))
+        {
+            return drop(reply.send(Err(CommandError::Refused(why))));
+        }
         let question = Question::Command(
             Forwarded { election: 0, chain, command, give_up_waiting, reason, caller },
             reply,
@@ -83,6 +89,9 @@ impl Fleet {
 
     /// An older release drops a whole report that has a refusal which it does not know.
     fn readable_by_all(&self, refusal: Refusal) -> Refusal {
+        if matches!(refusal, Refusal::OlderRelease | Refusal::InstanceStarting) {
+            return Refusal::NoLeader;
+        }
         if self.others().all(|(_, report)| report.serves_all_migrations) {
             return refusal;
         }

@@ -371,6 +371,7 @@ impl Fleet {
             reads_amendments: true,
             resumes_transactions: true,
             knows_partial_outages: true,
+            knows_holds: true,
             tenure: self.tenure(),
             availability: local
                 .chains

@@ -228,6 +228,8 @@ impl Chain {
     fn rescue_target(&self, cx: &Context<'_>) -> Result<Arc<str>, String> {
         if !self.rules.automatic {
             return Err("failover.automatic is off".into());
+        } else if !self.machine.fails_over() {
+            return Err("automatic failover is held".into());
         } else if let Some(why) = self.store_fault(cx) {
             return Err(why);
         } else if self.availability_votes(cx).any(|vote| vote.is_none()) {

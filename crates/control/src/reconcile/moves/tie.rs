@@ -25,7 +25,7 @@ impl Chain {
     pub(super) fn tie_breaker(&self, cx: &Context<'_>) -> Option<Arc<str>> {
         let has_lasted = self.outage.tied_since.is_some_and(|since| cx.now() >= since + self.tie_wait());
         let (reach, active) = cx.reach().zip(self.serving()).filter(|_| has_lasted)?;
-        if !self.rules.automatic || self.store_fault(cx).is_some() {
+        if !self.machine.fails_over() || self.store_fault(cx).is_some() {
             return None;
         }
         let is_better =

@@ -93,6 +93,7 @@ impl ReadinessWatch {
                 replication: chain.replication,
                 copies_access: chain.copy.access,
                 is_automatic: chain.rules.automatic,
+                unfinished_copies: chain.unfinished_copies.borrow().clone(),
                 counts_only_quorum: chain.wants_copies() && chain.rules.unavailable_after.is_none(),
                 patience: active
                     .filter(|_| chain.wants_copies() && chain.configured_scope().is_none())

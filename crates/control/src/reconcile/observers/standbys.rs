@@ -30,7 +30,10 @@ pub(in super::super) fn served_chains(reconciler: &Reconciler) -> Vec<ServedChai
                 .into(),
             groups: chain.handover.groups.clone(),
             serves: Box::new(move |topic| !replication.ignores(topic) && served.has(topic)),
-            is_automatic: (chain.rules.automatic || chain.machine.may_fail_back()) && !standbys.is_empty(),
+            is_automatic: (chain.machine.fails_over() || chain.machine.may_fail_back())
+                && !standbys.is_empty(),
+            holds: chain.machine.holds().clone(),
+            unfinished_copies: chain.unfinished_copies.clone(),
             direct: (chain.wants_copies() && reconciler.config.readiness.enabled)
                 .then(|| chain.direct.clone()),
             active,

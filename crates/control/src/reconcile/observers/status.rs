@@ -283,6 +283,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
         active: active(chain),
         direct: chain.direct_clients(now),
         pinned: chain.machine.pinned(),
+        holds: Some(chain.machine.holds()).filter(|holds| !holds.is_empty()).cloned(),
         open_transactions: chain.open_transactions(&reconciler.chains, now),
         switching_to: chain.machine.parting().cloned(),
         failback: chain.machine.failback().map(|(at, to)| FailbackStatus {

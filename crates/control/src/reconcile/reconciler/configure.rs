@@ -4,6 +4,7 @@ use super::{
     super::{
         chain::Chain,
         cluster::ClusterMonitor,
+        command::stranded_clean_copies,
         migration::stranded_migrations,
         one_log::{dropped_logs, following::toggled_logs},
         replication::toggled_copiers,
@@ -31,6 +32,7 @@ impl Reconciler {
         refused.extend(toggled_logs(&self.local(), self.fleet.as_deref(), &new));
         refused.extend(toggled_copiers(&self.local(), &new));
         refused.extend(stranded_migrations(&self.local(), &new));
+        refused.extend(stranded_clean_copies(&self.local(), &new));
         if !refused.is_empty() {
             return Applied::Refused(refused);
         }

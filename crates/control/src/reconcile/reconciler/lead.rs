@@ -85,7 +85,7 @@ impl Reconciler {
         // The configuration of the leader may lack what the command names.
         let unknown = match &command {
             Command::Switch { to, .. } => Refusal::NotInChain(to.clone()),
-            Command::Automatic | Command::Failback => Refusal::NoLeader,
+            Command::Automatic | Command::Failback | Command::Holds(_) => Refusal::NoLeader,
         };
         let Some(chain) = self.chains.iter().find(|own| *own.id.name() == *chain) else {
             return Err(unknown);

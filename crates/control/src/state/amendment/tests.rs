@@ -94,7 +94,7 @@ fn a_line_of_another_state_or_release_is_refused() {
     let ([whole, _, own], [.., other]) = (texts(&failover()), texts(&failover_of(21)));
     let read = |line: &str| decode(format!("{whole}{line}").as_bytes(), MAX_STATE);
     assert_eq!(read(&other), Err(Unusable::Damaged("its last line amends another state".into())));
-    assert_eq!(read(&own.replacen('9', "11", 1)), Err(Unusable::Newer(11)));
+    assert_eq!(read(&own.replacen('9', "12", 1)), Err(Unusable::Newer(12)));
     let alone = Unusable::Damaged("the state that it amends is missing".into());
     assert_eq!(decode(own.as_bytes(), MAX_STATE), Err(alone));
     assert!(read("words").is_err() && read(&whole).is_err());

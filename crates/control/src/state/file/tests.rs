@@ -179,8 +179,8 @@ fn a_state_from_before_terms_is_of_the_first_one() {
 #[test]
 fn a_newer_format_is_not_read() {
     let (_directory, store) = store("newer");
-    let newer = br#"{"format":11,"checksum":"","state":{}}"#;
-    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 11))));
+    let newer = br#"{"format":12,"checksum":"","state":{}}"#;
+    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 12))));
 }
 
 #[test]

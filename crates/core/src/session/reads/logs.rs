@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// Refuses the partitions whose open span is not on the active cluster: the topic was created again or has left the chain, or a replica has
-    /// taken over that ends before that span. So it does with a log that [awaits its end](Log::awaits_end), or its cluster.
+    /// taken over that ends before that span. So it does with a log that [awaits its end](Log::awaits_end), its cluster or its clean copy.
     #[inline]
     pub(crate) fn refuse_misplaced(
         &mut self,
@@ -96,7 +96,7 @@ impl Session {
             let is_replaced = (!scan.no_response && logs.is_replaced(logs.clusters.home, name))
                 || logs.migrated.is_replaced(name, cluster);
             let is_table = !scan.no_response && logs.topics.is_table(name);
-            let is_waiting = logs.topics.is_waiting(name);
+            let is_waiting = logs.topics.is_waiting(name) || logs.closed.iter().any(|topic| topic == name);
             if !is_replaced && !is_table && !is_waiting && logs.migrated.get(name).is_none() {
                 continue;
             }

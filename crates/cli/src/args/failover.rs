@@ -1,0 +1,43 @@
+//! The arguments of `failover`.
+
+use super::AdminArgs;
+use clap::{Args, Subcommand};
+
+/// Hold or resume automatic failover and failback
+///
+/// A hold is stored. It binds all instances of a fleet, and outlasts restarts and reloads. `pointsman switch` still works.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pointsman failover hold --for adopting
+  pointsman failover hold --reason \"brokers are upgraded\"
+  pointsman failover resume")]
+pub(crate) struct FailoverArgs {
+    #[command(subcommand)]
+    pub(crate) action: FailoverAction,
+    /// The virtual cluster [default: the only one, or main]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) virtual_cluster: Option<String>,
+    /// Only this chain [default: all]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) chain: Option<String>,
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum FailoverAction {
+    /// Keep clients on the active cluster, even if it fails
+    ///
+    /// Status, readiness and the log remind you of the hold.
+    Hold {
+        /// What it is for; readiness advises by that
+        #[arg(long = "for", value_name = "PURPOSE", default_value = "maintenance")]
+        #[arg(value_parser = ["adopting", "leaving", "maintenance"])]
+        purpose: String,
+        /// The reason in one line
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+    },
+    /// Let the configuration decide again. A failover or failback that is due begins at once
+    Resume,
+}

@@ -1,0 +1,164 @@
+//! A clean copy that is interrupted, on a chain with automatic failover.
+
+use super::{
+    client::*,
+    fleet::join,
+    holds::lose,
+    leave::{CLEAN, add_fillers, assert_clean, disturbed, dry_run},
+    world::*,
+};
+use pointsman_sandbox::{Action, Injected};
+use pointsman_testkit::{
+    etcd::etcd_or_skip,
+    fleet::{host, state},
+};
+use std::{fs, slice::from_ref, sync::Arc};
+
+const PRODUCE: i16 = 0;
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+
+/// Lets a clean copy fail after its first batch, so that the secondary has records twice.
+fn leave_half_a_copy(world: &mut World) {
+    add_fillers(world);
+    world.until_ready(PRIMARY);
+    let action = Action::Alter(Arc::new(|answer| {
+        for topic in answer.structs_mut("Responses").filter(|topic| topic.str("Name") == ORDERS.0) {
+            topic.structs_mut("PartitionResponses").for_each(|partition| partition.set("BaseOffset", 0_i64));
+        }
+    }));
+    world.clusters[SECONDARY].inject(Injected { api: PRODUCE, broker: None, times: usize::MAX, action });
+    world.client = world.connect();
+    assert!(world.command(CLEAN).expect_err("a wrong offset").contains("unfinished"));
+    world.clusters[SECONDARY].clear_injected();
+    assert_eq!(world.direct[SECONDARY].read(ORDERS).matches('d').count(), 2);
+}
+
+fn assert_closed(world: &World) {
+    let client = world.connect();
+    assert_eq!(client.try_write(ORDERS, "early"), NOT_LEADER_OR_FOLLOWER);
+    assert!(client.fetch(ORDERS, 0).is_err() && client.offset(ORDERS, -1).is_err());
+}
+
+fn until_open(world: &World) {
+    until(|| {
+        let main = world.status()["virtual_clusters"][0].clone();
+        (main["active"].is_string() && main["holds"].is_null())
+            .then_some(())
+            .ok_or_else(|| main["holds"].to_string())
+    });
+}
+
+#[test]
+fn half_a_copy_is_closed_and_the_next_process_finishes_it() {
+    let mut world = World::new(2).start();
+    leave_half_a_copy(&mut world);
+    assert_closed(&world);
+    world.until_found("blocker", "topics", "closed for a clean copy: orders");
+
+    world.restart(|_| ());
+
+    until_open(&world);
+    world.client = world.connect();
+    assert_clean(&world);
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn half_a_copy_is_closed_on_every_instance_and_the_leader_finishes_it() {
+    let Some(etcd) = etcd_or_skip("half_a_copy_is_closed_on_every_instance_and_the_leader_finishes_it")
+    else {
+        return;
+    };
+    let mut world = World::new(2);
+    join(&mut world, &etcd);
+    leave_half_a_copy(&mut world);
+    world.spawn(&state(from_ref(&etcd), host(1), "on_state_loss: fence"));
+    world.until_active(SECONDARY);
+    assert_closed(&world);
+
+    world.instances[0].process.kill();
+
+    until_open(&world);
+    assert_clean(&world);
+}
+
+#[test]
+fn half_a_copy_keeps_the_chain_on_its_cluster() {
+    let mut world = World::new(2).start();
+    leave_half_a_copy(&mut world);
+
+    let error = world.command("switch --to primary --cut-off-direct").expect_err("a refusal");
+    lose(&world, SECONDARY);
+
+    assert!(error.contains("clean copy of topic orders"), "{error}");
+    assert_eq!(world.status()["virtual_clusters"][0]["active"], "secondary");
+    world.revive(SECONDARY);
+    until(|| world.command(CLEAN));
+    assert_clean(&world);
+}
+
+#[test]
+fn after_a_forced_switch_half_a_copy_stays_closed_until_the_operator_accepts_it() {
+    let mut world = World::new(2).start();
+    leave_half_a_copy(&mut world);
+    until_eq(|| world.direct[PRIMARY].read(ORDERS).matches('d').count(), &2);
+    lose(&world, SECONDARY);
+
+    world.command("switch --to primary --force").expect("a switch");
+
+    assert_closed(&world);
+    assert!(world.command(CLEAN).expect_err("records twice").contains("forced switch"));
+    assert!(dry_run(&world)["topics"].to_string().contains("forced switch"));
+    let report = world.command(&format!("{CLEAN} --accept-loss")).unwrap_or_else(|not_fit| not_fit);
+    assert!(report.contains("can have records twice"), "{report}");
+    assert!(world.connect().read(ORDERS).starts_with("a b c d"));
+}
+
+#[test]
+fn half_a_copy_is_neither_migrated_nor_reloaded_away_nor_left_behind() {
+    let mut world = World::new(3);
+    world.main = world.main.replace(r#", "tertiary"]"#, "], routes: [{ topics: other, chain: [tertiary] }]");
+    let mut world = world.start();
+    leave_half_a_copy(&mut world);
+
+    let migrated = world.command("migrate orders --to tertiary --create");
+    let file = world.instances[0].config.clone();
+    let text = fs::read_to_string(&file).expect("the file");
+    fs::write(&file, text.replace(r#""primary", "secondary""#, "primary")).expect("a writable file");
+    let reloaded = world.command("reload");
+    fs::write(&file, text).expect("a writable file");
+    world.instances[0].process.kill();
+    let finished = world.with_file("leave finish --yes --allow-unfit");
+
+    for result in [migrated, reloaded, finished] {
+        let error = result.expect_err("a refusal");
+        assert!(error.contains("clean copy") && error.contains("unfinished"), "{error}");
+    }
+}
+
+#[test]
+fn a_reader_that_begins_during_the_copy_keeps_its_originals() {
+    let world = World::new(2).start();
+    add_fillers(&world);
+    world.until_ready(PRIMARY);
+
+    let error = disturbed(&world, (ORDERS, CLEAN), |_| assert!(world.client.fetch(ORDERS, 0).is_err()));
+
+    assert!(error.contains("is still connected"), "{error}");
+    assert_eq!(world.clusters[SECONDARY].offsets(ORDERS.0, 0).expect("a partition").start, 0);
+}
+
+#[test]
+fn a_connected_reader_without_a_group_stops_a_clean_copy() {
+    let mut world = World::new(2).start();
+    add_fillers(&world);
+    world.until_ready(PRIMARY);
+    world.client.read(ORDERS);
+
+    let error = world.command(CLEAN).expect_err("a reader");
+
+    assert!(error.contains("is still connected"), "{error}");
+    world.client = world.connect();
+    world.command(CLEAN).expect("a clean copy");
+    assert_clean(&world);
+}
