@@ -258,6 +258,11 @@ fn an_instance_that_has_missed_a_term_recognises_a_resent_batch() {
 }
 
 #[test]
+fn an_instance_that_starts_in_an_outage_recognises_a_resent_batch() {
+    simulate("--seed 9000401");
+}
+
+#[test]
 fn a_crash_before_a_renewal_is_stored_kills_no_producer() {
     simulate("--case crash-right-after-a-switch --seed 5");
 }
@@ -457,7 +462,6 @@ fn written_lean_days_have_no_violation() {
         "new-topic-on-a-cluster-that-hangs",
         "batch-resent-to-a-topic-that-has-waited",
         "commit-for-a-topic-with-a-slow-copy",
-        "batch-resent-after-a-restart-in-an-outage",
         "first-batch-resent-after-a-restart",
         "transactions-meet-new-lanes",
         "offsets-without-a-member-while-a-cluster-joins",

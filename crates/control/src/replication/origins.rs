@@ -178,10 +178,10 @@ impl Reader {
         }
     }
 
-    /// Another instance may have created the topic since the last list.
-    async fn look_up(&self, brokers: &mut Brokers) -> Result<(), Fault> {
+    /// The last list may lack them: another instance has created one since, or this one has just started.
+    async fn look_up(&self, brokers: &mut Brokers, topics: &[Arc<str>]) -> Result<(), Fault> {
         let (side, mut admin) = brokers.controller().await?;
-        let found = side.ask(admin.observe(Some(from_ref(&self.topic)))).await?;
+        let found = side.ask(admin.observe(Some(topics))).await?;
         if !found.topics.is_empty() {
             side.cluster.topology.merge(&found, self.clock.now());
         }
@@ -194,9 +194,13 @@ impl Reader {
         let mut is_whole = true;
         if let Some(resumed) = &self.resumed {
             self.recent.expect_resends(self.clock.now());
-            is_whole = resumed.read(&self.active, &self.recent, term).await;
+            let unlisted = resumed.unlisted(&self.active);
+            is_whole = unlisted.is_empty() || self.look_up(&mut brokers, &unlisted).await.is_ok();
+            is_whole &= resumed.read(&self.active, &self.recent, term).await;
         }
-        if led(&self.active, &self.topic).is_empty() && self.look_up(&mut brokers).await.is_err() {
+        if led(&self.active, &self.topic).is_empty()
+            && self.look_up(&mut brokers, from_ref(&self.topic)).await.is_err()
+        {
             return false;
         }
         let mut reads = brokers.fan_out(led(&self.active, &self.topic), |mut broker, _, logs| async move {

@@ -69,6 +69,14 @@ impl Resumed {
         Self { ids, ends: ends.collect() }
     }
 
+    /// The topics with a partition whose leader is not known. A process that has just started may have listed none.
+    pub(super) fn unlisted(&self, active: &Side) -> Vec<Arc<str>> {
+        let unled = self.ends.keys().filter(|log| active.leader(log).is_err());
+        let mut topics = Vec::from_iter(unled.map(|(topic, _)| topic.clone()));
+        topics.dedup();
+        topics
+    }
+
     /// Enters their batches as the late ones of `term`. Returns whether all brokers have answered.
     pub(super) async fn read(&self, active: &Side, recent: &Arc<RecentBatches>, term: u32) -> bool {
         let mut led = BTreeMap::<i32, BTreeMap<_, _>>::new();

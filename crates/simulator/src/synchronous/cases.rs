@@ -14,7 +14,6 @@ pub(crate) const ALL: &[Case] = &[
     lean("new-topic-on-a-cluster-that-hangs", plain, new_topic),
     lean("batch-resent-to-a-topic-that-has-waited", plain, resent_after_a_wait),
     lean("commit-for-a-topic-with-a-slow-copy", plain, commit_with_a_slow_copy),
-    lean("batch-resent-after-a-restart-in-an-outage", journaled, resent_after_a_restart_in_an_outage),
     lean("first-batch-resent-after-a-restart", journaled, resent_after_a_restart),
     lean(
         "transactions-meet-new-lanes",
@@ -61,18 +60,6 @@ fn resent_after_a_restart() -> Script {
     Script::Synchronous(vec![Round {
         crash: Some(ms(1_500)),
         ..round(vec![producer], 900, Ending::Failover)
-    }])
-}
-
-/// The standby is out of sync, so the lost cluster serves again. The restart has given that a new term.
-fn resent_after_a_restart_in_an_outage() -> Script {
-    let producer = Actor { misses_answers: true, ..actor(Role::Idempotent, [90, 900, 1_055]) };
-    let (trouble, trouble_at, crash) = (Trouble::StandbyDies, ms(200), Some(ms(235)));
-    Script::Synchronous(vec![Round {
-        trouble,
-        trouble_at,
-        crash,
-        ..round(vec![producer], 1_070, Ending::ChainWaits)
     }])
 }
 
