@@ -9,7 +9,7 @@ use crate::{
     traffic::produced::Produced,
 };
 use pointsman_wire::batch::BatchHeader;
-use std::{mem::take, num::NonZero, ops::Range, sync::Arc};
+use std::{num::NonZero, ops::Range, sync::Arc};
 use uuid::Uuid;
 
 /// A topic of a request, as the client named it.
@@ -205,12 +205,23 @@ impl Scan {
 
     /// Forgets everything, and keeps the memory for the next request.
     pub(crate) fn clear(&mut self) {
-        let (mut topics, mut partitions) = (take(&mut self.topics), take(&mut self.partitions));
-        let mut produced = take(&mut self.produced);
-        topics.clear();
-        partitions.clear();
-        produced.clear();
-        *self = Self { topics, partitions, produced, ..Self::default() };
+        // Field by field, which takes half the instructions of a new value. The pattern fails to compile if one is missing.
+        macro_rules! reset {
+            ($($field:ident)*) => {
+                let Self { topics, partitions, produced, $($field),* } = self;
+                topics.clear();
+                partitions.clear();
+                produced.clear();
+                $(*$field = Default::default();)*
+            };
+        }
+        reset! {
+            leader followers on_cluster markers commits fetches asked
+            migrated keys member member_epoch without_claims unassigned foreign_ids
+            no_response stale_producer producer commits_transaction ends_for transaction_timeout fetch
+            forgotten share_coordinator as_replica client_id offset_fetch is_governed awaits_origins
+            acks_from_end has_succeeded has_sequence_gap
+        }
     }
 
     /// Bytes that it takes.
