@@ -258,12 +258,8 @@ fn an_instance_that_has_missed_a_term_recognises_a_resent_batch() {
 }
 
 #[test]
-fn an_instance_that_starts_in_an_outage_recognises_a_resent_batch() {
+fn a_crash_amid_a_move_kills_no_producer_and_repeats_no_batch() {
     simulate("--seed 9000401");
-}
-
-#[test]
-fn a_crash_before_a_renewal_is_stored_kills_no_producer() {
     simulate("--case crash-right-after-a-switch --seed 5");
 }
 
