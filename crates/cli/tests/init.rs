@@ -210,7 +210,7 @@ async fn it_says_what_a_failover_means_for_direct_clients_and_names_their_groups
 
     let printed = desk.init([&a, &b], "", 0);
 
-    assert!(idle.contains("failover: { automatic: false }") && !idle.contains("with members"), "{idle}");
+    assert!(idle.contains("failover hold --for adopting") && !idle.contains("with members"), "{idle}");
     assert!(printed.contains("groups with members on the primary now: billing\n"), "{printed}");
 }
 
