@@ -142,7 +142,7 @@ impl<'a> Client<'a> {
             Some(own) => own,
             None => self.connect().await.map_err(|error| fault(&error))?,
         };
-        self.progress.wait_for(Some("a client waits for its answer".into()));
+        self.progress.also_wait_for("a client waits for its answer");
         let answer = within(REHEARSAL_STEP, call(&mut own)).await;
         if matches!(answer, Ok(_) | Err(CallError::Code { .. })) {
             self.kept = Some(own);

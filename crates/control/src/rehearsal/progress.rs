@@ -132,6 +132,16 @@ impl Progress {
         });
     }
 
+    /// Keeps what the last attempt has found, because the deadline can fall into the next one.
+    pub(super) fn also_wait_for(&self, what: &str) {
+        let found = self.read(|report| report.steps.last()?.cause.clone());
+        self.wait_for(Some(match found {
+            Some(found) if found.ends_with(what) => found,
+            Some(found) => format!("{found}; {what}"),
+            None => what.into(),
+        }));
+    }
+
     pub(super) fn identify(&self, cluster: Identity) {
         self.report.send_modify(|report| report.clusters.push(cluster));
     }
