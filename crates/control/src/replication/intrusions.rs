@@ -9,7 +9,10 @@ use pointsman_core::{
     Now, TopicPartition,
     cluster::LogOffsets,
     limits::{ENDS_WAIT, REPEAT_WAIT},
-    log::{Intrusion, Log, Logs, Repair, Span, Stage, copy::Fetched},
+    log::{
+        Intrusion, Log, Logs, Repair, Span, Stage,
+        copy::{Fetched, Run},
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -156,5 +159,5 @@ impl Intrusions {
 /// What cannot be read counts as a copy.
 fn is_in_place(fetched: &Fetched, open: &Span, offset: i64) -> bool {
     let batch = fetched.batches().unwrap_or_default().into_iter().find(|batch| batch.end() > offset);
-    batch.is_none_or(|batch| Intrusion::is_in_place(open, &batch.header))
+    batch.is_none_or(|batch| Run::is_in_place(open, &batch.header))
 }

@@ -136,7 +136,11 @@ impl Deliverer {
                         .with_clients(move |batch| clients.have_sent(batch)),
                 )
             }
-            None => Box::new(LateRecords::new(place, is_table).with_producers(move |id| ids.real(id))),
+            None => Box::new(
+                LateRecords::new(place, is_table)
+                    .with_producers(move |id| ids.real(id))
+                    .with_spans(self.link.log(log).spans()),
+            ),
         };
         let (term, taken) =
             (self.waiting_term(log, &place).filter(|_| tail.is_none()), RecentBatches::default());

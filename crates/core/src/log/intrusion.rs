@@ -8,7 +8,7 @@ use super::{
     copy::{BadBatch, FetchedBatch, RESENT_WITHIN, Run},
 };
 use crate::limits::COPY_SHORT_HISTORY;
-use pointsman_wire::{BatchHeader, crc::crc32c};
+use pointsman_wire::crc::crc32c;
 use std::{collections::BTreeMap, ops::Range};
 
 /// The tail of a standby, from the first batch on that is no copy in its place.
@@ -20,6 +20,8 @@ pub struct Intrusion {
     batches: Vec<Intruder>,
     /// The batches with records that were not found in the copy yet, by timestamp and checksum.
     unseen: BTreeMap<(i64, u32), Vec<usize>>,
+    /// The records of the tail, each with its number if it is a copy. A leader that has died amid a repair has written some a second time.
+    added: BTreeMap<(i64, u32), Option<i64>>,
 }
 
 #[derive(Debug)]
@@ -61,15 +63,10 @@ enum Content {
 }
 
 impl Intrusion {
-    /// Whether a batch in the open place is the copy that belongs there. Then so are all before it.
-    pub fn is_in_place(open: &Span, header: &BatchHeader) -> bool {
-        Run::of(header).is_some_and(|(_, meant)| meant == header.base_offset)
-            && Run::has_shift(header, open.first - open.real)
-    }
-
     /// The copy in the open place ends at the offset `first`.
     pub fn new(places: &Places, first: i64) -> Self {
-        Self { places: places.clone(), first, batches: Vec::new(), unseen: BTreeMap::new() }
+        let (batches, unseen, added) = Default::default();
+        Self { places: places.clone(), first, batches, unseen, added }
     }
 
     /// One that the copier has found, and has not delivered yet.
@@ -85,20 +82,29 @@ impl Intrusion {
 
     /// Takes the next batch of the tail.
     pub fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
-        let (header, at, mut lacking) = (&batch.header, self.batches.len(), 0);
+        let (header, at, mut lacking, mut original) = (&batch.header, self.batches.len(), 0, None);
         let shift = self.places.shift().filter(|shift| Run::has_shift(header, *shift));
         let number = Run::of(header).zip(shift).map(|((_, meant), shift)| meant + shift);
-        if number.is_none() && batch.is_committed {
+        if batch.is_committed {
             batch.each(|record| {
-                self.unseen.entry((record.timestamp, crc32c(record.content))).or_default().push(at);
-                lacking += 1;
+                let identity = (record.timestamp, crc32c(record.content));
+                match (number, self.added.get(&identity).filter(|_| Run::of(header).is_some())) {
+                    (Some(_), _) => {}
+                    (None, Some(earlier)) => original = original.or(*earlier),
+                    (None, None) => {
+                        self.unseen.entry(identity).or_default().push(at);
+                        lacking += 1;
+                    }
+                }
+                let number = number.map(|first| first + record.offset - header.base_offset);
+                self.added.entry(identity).or_insert(number);
                 Ok(())
             })?;
         }
         let content = match number.zip(shift) {
             Some((number, shift)) if number - shift == header.base_offset => Content::Lost,
             Some((number, _)) => Content::Copy(number),
-            None => Content::Other { lacking, original: None },
+            None => Content::Other { lacking, original },
         };
         let (offsets, is_transactional) = (header.base_offset..batch.end(), header.is_transactional());
         self.batches.push(Intruder { offsets, content, is_transactional });
@@ -118,7 +124,7 @@ impl Intrusion {
             let at = equal.filter(|_| (span.real..span.end).contains(&record.offset)).and_then(Vec::pop);
             if let Some(Content::Other { lacking, original }) = at.map(|at| &mut self.batches[at].content) {
                 *lacking -= 1;
-                original.get_or_insert(span.number(record.offset));
+                *original = Some(span.number(record.offset).min(original.unwrap_or(OPEN)));
             }
             Ok(())
         })
@@ -186,11 +192,12 @@ mod tests {
     };
     use pointsman_wire::{batch::patch_base_offset, record::single};
 
-    /// In a tail: a client's record with this value, or the copy that was meant for this offset.
+    /// In a tail: a client's record with this value, the copy that was meant for this offset, or that copy for a place that was never stored.
     #[derive(Clone, Copy)]
     enum Written {
         Client(u8),
         Copy(u8),
+        Repeated(u8),
     }
 
     type Outcome = (Stage, Vec<(i64, i64)>, Option<Range<i64>>);
@@ -202,6 +209,10 @@ mod tests {
                 Written::Copy(meant) => {
                     let mut cursor = Cursor { offset: meant.into(), run: None, shift: 0 };
                     cursor.append(single(&[meant], 1), 1, false).to_vec()
+                }
+                Written::Repeated(number) => {
+                    let mut cursor = Cursor { offset, run: None, shift: i64::from(number) - offset };
+                    cursor.append(single(&[number], 1), 1, false).to_vec()
                 }
             };
             assert!(patch_base_offset(&mut batch, offset));
@@ -243,6 +254,12 @@ mod tests {
         let tail = [Written::Client(1), Written::Copy(3)];
         assert_eq!(settled(&tail, false), (Stage::Following, vec![(0, 0), (3, 4), (4, 5)], None));
         assert_eq!(settled(&tail, true), (Stage::Following, vec![(0, 0), (1, 5)], Some(1..3)));
+    }
+
+    #[test]
+    fn a_repair_that_was_never_stored_gives_no_old_value_a_new_number() {
+        let tail = [Written::Client(2), Written::Copy(3), Written::Repeated(2), Written::Repeated(3)];
+        assert_eq!(settled(&tail, true), (Stage::Following, vec![(0, 0), (2, 7)], Some(2..3)));
     }
 
     #[test]

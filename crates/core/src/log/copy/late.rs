@@ -17,7 +17,7 @@ use crate::{
     log::{OPEN, Rule, Span},
 };
 use bytes::Bytes;
-use pointsman_wire::{codec::Codec, crc::crc32c, record::Record};
+use pointsman_wire::{BatchHeader, codec::Codec, crc::crc32c, record::Record};
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     ops::Range,
@@ -142,6 +142,8 @@ pub struct LateRecords {
     /// The numbers of those whose originals are there, or that a journal or their producer has brought there.
     returned: BTreeSet<i64>,
     has_deleted_keys: bool,
+    /// Number minus offset in each span of the log.
+    shifts: Vec<i64>,
 }
 
 #[derive(Debug)]
@@ -172,6 +174,7 @@ impl LateRecords {
             repeats: BTreeMap::new(),
             returned: BTreeSet::new(),
             has_deleted_keys: false,
+            shifts: Vec::new(),
         }
     }
 
@@ -179,6 +182,18 @@ impl LateRecords {
     #[must_use]
     pub fn with_producers(self, producer: impl Fn(i64) -> i64 + Send + Sync + 'static) -> Self {
         Self { resent: ResentBatches::new(Box::new(producer)), ..self }
+    }
+
+    /// With the spans of the log, a copy that a failover has given a new number is as old as its former one.
+    #[must_use]
+    pub fn with_spans(self, spans: &[Span]) -> Self {
+        Self { shifts: spans.iter().map(|span| span.first - span.real).collect(), ..self }
+    }
+
+    /// The former number of such a batch. Compaction may have removed its original from the late records.
+    fn renumbered(&self, header: &BatchHeader, span: &Span) -> Option<i64> {
+        let (_, meant) = Run::of(header).filter(|_| !Run::is_in_place(span, header))?;
+        self.shifts.iter().find(|shift| Run::has_shift(header, **shift)).map(|shift| meant + shift)
     }
 
     /// Late records are delivered in order, so only the first one that is due can be this one.
@@ -338,11 +353,13 @@ impl Owed for LateRecords {
         if !batch.is_committed || self.keys.as_ref().map_or(!may_be_late, BTreeMap::is_empty) {
             return Ok(());
         }
+        let renumbered = self.renumbered(&batch.header, span);
         batch.each(|record| {
             if may_be_late && self.keys.is_none() {
                 self.note_delivery(record);
             }
-            self.note_value(record, former, may_be_late);
+            let end = renumbered.map(|first| first + (record.offset - batch.header.base_offset) + 1);
+            self.note_value(record, former.or(end), may_be_late);
             Ok(())
         })
     }

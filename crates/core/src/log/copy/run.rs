@@ -11,7 +11,7 @@
 //! The producer epoch is a checksum of the shift, so a batch for an outdated place is recognised.
 //! No cluster assigns such an id, and no translated id looks like one (`producers/producer_ids.rs`).
 
-use crate::log::Rule;
+use crate::log::{Rule, Span};
 use bytes::Bytes;
 use pointsman_wire::{
     BatchHeader,
@@ -53,6 +53,12 @@ impl Run {
     /// Whether a copy was written for a place with this shift.
     pub fn has_shift(header: &BatchHeader, shift: i64) -> bool {
         header.producer_epoch == epoch(shift)
+    }
+
+    /// Whether a batch in this place is the copy that belongs there. Then so are all before it.
+    pub fn is_in_place(place: &Span, header: &BatchHeader) -> bool {
+        Self::of(header).is_some_and(|(_, meant)| meant == header.base_offset)
+            && Self::has_shift(header, place.first - place.real)
     }
 
     /// Whether this producer id is one of the copier's, also for late records.

@@ -215,3 +215,17 @@ fn a_resent_batch_of_a_table_never_brings_back_an_older_value() {
     assert_eq!(recognised(b"aa", true, &Partition::default()), [(0, 500), (1, 501)]);
     assert_eq!(recognised(b"aba", true, &Partition::of(b"b")), [(0, 500)]);
 }
+
+#[test]
+fn a_renumbered_copy_is_as_old_as_its_former_number_even_if_its_original_is_compacted_away() {
+    let due = |former_number| {
+        let (mut active, spans) = (active(), [0, 5_000].map(|first| Span::open(first, ClusterId(1), 0)));
+        let value = Partition::of(&[8, 7]).batches.remove(1);
+        active.produce(&cursor(former_number).append(value, 1, false));
+        let mut late = read(&Partition::of(&[7]), FIRST, true).with_spans(&spans);
+        active.all().batches().unwrap().iter().for_each(|batch| late.compare(batch, &spans[1]).unwrap());
+        late.count()
+    };
+
+    assert_eq!([FIRST - 1, FIRST + 1].map(due), [1, 0]);
+}
