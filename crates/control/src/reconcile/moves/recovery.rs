@@ -143,7 +143,7 @@ impl Chain {
         );
         let topics = Arc::make_mut(&mut logs.topics);
         topics.set_replay(ReplayStage::Accepted, Some(&recovered.replay));
-        if recovered.aborted.is_empty() {
+        if recovered.aborted.is_empty() && !recovered.lacks_commits {
             topics.note_handover(recovered.replay.term);
         }
         self.record_recovery(cx, &recovered);

@@ -7,6 +7,7 @@
 use crate::{
     Now,
     cluster::topology::CoordinatorKind,
+    config::Replication,
     fleet::lockstep::Updates,
     observe::{metrics::CloseReason, signal::Signal},
     producers::holders::{Identity, Next},
@@ -143,12 +144,12 @@ impl Session {
         Err(self.refuse_transaction(id, code))
     }
 
-    /// What a producer goes on with that resends a commit of a former cluster. A synchronous failover may have discarded that.
+    /// What a producer goes on with that resends a commit of a former cluster. A failover may have left that out of a replicated log.
     fn repeated_commit(&self, producer: Identity) -> Option<Identity> {
         let (chain, ids) = (self.virtual_cluster.home(), self.serving(Side::Produce)?.producer_ids);
         let (term, next) = chain.commits.holders.repeated_commit(producer)?;
-        let synchronous = chain.one_log.as_ref().filter(|logs| logs.synchronous.is_some());
-        let is_kept = synchronous.is_none_or(|logs| {
+        let replicated = chain.one_log.as_ref().filter(|_| chain.replication == Replication::Asynchronous);
+        let is_kept = replicated.is_none_or(|logs| {
             logs.topics.handed_over().is_some_and(|left| ids.in_term(left).term() == term)
         });
         is_kept.then_some(next)

@@ -9,8 +9,13 @@ use pointsman_core::log::{
 
 use std::collections::BTreeSet;
 
-/// Describes the transactions that can go on as notes would, and drops what no failover may use.
-pub(super) fn complete(link: &Link, journal: &mut Journal, producers: &Producers, aborted: &mut Aborted) {
+/// Describes the transactions that can go on as notes would, and drops what no failover may use. Returns whether a commit is lost.
+pub(super) fn complete(
+    link: &Link,
+    journal: &mut Journal,
+    producers: &Producers,
+    aborted: &mut Aborted,
+) -> bool {
     journal.tails.retain(|log, tail| is_current(link, log, tail));
     journal.transactions.clear();
     if journal.tails.is_empty() {
@@ -40,4 +45,5 @@ pub(super) fn complete(link: &Link, journal: &mut Journal, producers: &Producers
         journal.transactions.insert(producer.0, known);
     }
     journal.abort_withheld();
+    !lost.is_empty()
 }
