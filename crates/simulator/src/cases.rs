@@ -314,7 +314,7 @@ const PARTIAL: &[Case] = &[
     case("silent-site", |usual| patient(usual, 1).with_peers(false), &[lose(Ending::SilentSite), RETURN]),
 ];
 
-/// Planted faults, and the [known](crate::known) ones. `tests/seeds.rs` says what the judge has to find in a planted one.
+/// Planted faults, and the [known](crate::known) ones. `tests/seeds/` says what the judge has to find in a planted one.
 const FAILING: &[Case] = &[
     case("planted-duplicate", plain, &[Step::of(Event::Plant(Plant::Duplicate))]),
     case("planted-error", |usual| usual, &[Step::of(Event::Plant(Plant::Error))]),

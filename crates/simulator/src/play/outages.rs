@@ -254,6 +254,10 @@ impl Play {
         self.stage.await_complete()?;
         self.note(Event::Instance, Scope::All, begun);
         self.note(Event::Switch, Scope::Chain(chain), begun);
+        if episode.cuts_peers() {
+            // The row for cuts allows this abort. It would also allow longer pauses, which these days do not need.
+            self.note(Event::MoveWithoutPeers, Scope::All, begun);
+        }
         let cut = self.stage.setup.clusters().zip(0..).filter(|(_, number)| episode.cuts(*number));
         for (name, _) in cut {
             // The fleet may count a cluster as lost at any moment while an instance lacks it.

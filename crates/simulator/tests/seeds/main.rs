@@ -1,5 +1,7 @@
 //! The seeds and cases of the gate, and the searches that show what the judge finds.
 
+mod dialects;
+
 use pointsman_core::log::Rule;
 use std::{collections::BTreeSet, process::Command};
 
@@ -50,22 +52,6 @@ fn transactions_go_on_between_brokers_with_hidden_offsets() {
             simulate(&format!("--seeds {first}..{} --dialects {dialects}", first + 3));
         }
     }
-}
-
-/// These seeds have two whole days with each kind of replication.
-#[test]
-#[ignore = "needs minutes"]
-fn a_day_passes_on_each_pair_of_dialects() {
-    const DIALECTS: [&str; 5] = ["kafka", "redpanda", "confluent-cloud", "msk", "msk-express"];
-    for (first, second) in DIALECTS.into_iter().flat_map(|first| DIALECTS.map(|second| (first, second))) {
-        simulate(&format!("--seeds 9000000..9000013 --dialects {first},{second}"));
-    }
-}
-
-#[test]
-#[ignore = "needs minutes"]
-fn seeds_that_draw_dialects_have_no_violation() {
-    simulate("--seeds 9000000..9000100");
 }
 
 #[test]

@@ -119,11 +119,19 @@ impl Episode {
 
     /// Whether an instance loses this cluster.
     pub fn cuts(&self, cluster: u8) -> bool {
-        let has =
-            |links: &[Link]| links.iter().any(|(from, to)| [*from, *to].contains(&Node::Cluster(cluster)));
-        self.actions
-            .iter()
-            .any(|(_, action)| matches!(action, Action::Drop(links) | Action::Reject(links) if has(links)))
+        self.failed_links().any(|(from, to)| [*from, *to].contains(&Node::Cluster(cluster)))
+    }
+
+    /// Whether one instance loses another.
+    pub fn cuts_peers(&self) -> bool {
+        self.failed_links().any(|link| matches!(link, (Node::Instance(_), Node::Instance(_))))
+    }
+
+    fn failed_links(&self) -> impl Iterator<Item = &Link> {
+        self.actions.iter().flat_map(|(_, action)| match action {
+            Action::Drop(links) | Action::Reject(links) => &links[..],
+            _ => &[],
+        })
     }
 }
 

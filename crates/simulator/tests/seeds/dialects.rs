@@ -1,0 +1,36 @@
+//! Days on other brokers than Apache Kafka.
+
+use super::simulate;
+
+/// These seeds have two whole days with each kind of replication.
+#[test]
+#[ignore = "needs minutes"]
+fn a_day_passes_on_each_pair_of_dialects() {
+    const DIALECTS: [&str; 5] = ["kafka", "redpanda", "confluent-cloud", "msk", "msk-express"];
+    for (first, second) in DIALECTS.into_iter().flat_map(|first| DIALECTS.map(|second| (first, second))) {
+        simulate(&format!("--seeds 9000000..9000013 --dialects {first},{second}"));
+    }
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn seeds_that_draw_dialects_have_no_violation() {
+    simulate("--seeds 9000000..9000100");
+}
+
+#[test]
+fn a_resent_commit_fails_if_an_asynchronous_failover_has_lost_it() {
+    simulate("--seed 9000906");
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn a_migrated_topic_keeps_its_id_when_a_new_copy_on_its_former_chain_takes_over() {
+    simulate("--seed 9000832");
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn a_renumbered_copy_replaces_no_late_value() {
+    simulate("--seed 9001384");
+}
