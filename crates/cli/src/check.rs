@@ -3,6 +3,7 @@
 mod chains;
 mod copier;
 mod replication;
+mod uncopied;
 
 use pointsman_control::{
     live::{self, Report},
@@ -23,7 +24,8 @@ const LOOKUP: Duration = Duration::from_secs(5);
 /// The configuration and its summary, or every fault, a line each.
 pub(crate) fn check(file: &Path) -> Result<(Config, String), String> {
     let config = reload::check(file).map_err(|error| error.to_string())?;
-    let summary = format!("ok: {}\n{}", file.display(), summary(&config));
+    let summary =
+        format!("ok: {}\n{}{}", file.display(), summary(&config), uncopied::warnings(&config, file));
     Ok((config, summary))
 }
 

@@ -51,6 +51,44 @@ fn check_of_a_valid_file_prints_a_summary_and_exits_with_0() {
 }
 
 #[test]
+fn check_warns_of_a_chain_that_fails_over_and_copies_nothing() {
+    for (keys, warned) in [
+        ("chain: [a, b]", Some("a → b")),
+        ("chain: [a]", None),
+        ("chain: [a, b], failover: { automatic: false }", None),
+        ("chain: [a, b], mode: passthrough", None),
+        ("chain: [a, b], replication: none", None),
+        ("chain: [a, b], replication: asynchronous", None),
+        ("chain: [a, b], positions: switch_point", None),
+        ("chain: [a], routes: [{ topics: x, chain: [c, d] }]", Some("c → d")),
+        ("chain: [a], routes: [{ topics: x, chain: [c, d], replication: none }]", None),
+        ("chain: [a, b], routes: [{ topics: x, chain: [c, d], replication: asynchronous }]", Some("a → b")),
+    ] {
+        let clusters = ["a", "b", "c", "d"]
+            .map(|name| format!("  {name}: {{ bootstrap_servers: [{name}:1] }}\n"))
+            .concat();
+        let main = format!("virtual_clusters: {{ main: {{ listen: 127.0.0.1:9092, {keys} }} }}\n");
+        let file = File::new("uncopied", format!("clusters:\n{clusters}{main}"));
+
+        let output = pointsman(&["check", "-c", file.path()]);
+
+        let printed = text(&output.stdout);
+        let chains = printed.lines().filter_map(|line| {
+            Some(
+                line.strip_prefix("warning: virtual_clusters.main: chain ")?
+                    .split_once(" fails over and copies nothing")?
+                    .0,
+            )
+        });
+        assert_eq!(
+            (output.status.code(), Vec::from_iter(chains)),
+            (Some(0), Vec::from_iter(warned)),
+            "{keys}: {output:?}"
+        );
+    }
+}
+
+#[test]
 fn files_are_read_as_windows_writes_them() {
     let utf16 = |text: &str| -> Vec<u8> {
         format!("\u{feff}{text}").replace('\n', "\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect()

@@ -16,7 +16,7 @@ clusters:
   primary:   { bootstrap_servers: [a0:9092, a1:9092], health: { quorum: 2 } }
   secondary: { bootstrap_servers: { srv: _kafka._tcp.example.com } }
 virtual_clusters:
-  main: { listen: 127.0.0.1:9092-9096, chain: [primary, secondary], failover: { failback: manual } }
+  main: { listen: 127.0.0.1:9092-9096, chain: [primary, secondary], failover: { failback: manual }, replication: none }
 state: { file: pointsman-check.json }
 ";
 
@@ -62,10 +62,13 @@ fn what_is_allowed_and_seldom_right_is_warned_of_last() {
 
 #[test]
 fn of_passthrough_it_is_said_what_brokers_must_advertise() {
-    let text = FILE.replace("srv: _kafka._tcp.example.com", "file: b.txt").replace(
-        "listen: 127.0.0.1:9092-9096",
-        "mode: passthrough, slots: 2, listen: { sni: 127.0.0.1:9092, host: 'b{slot}.k', bootstrap: k }",
-    );
+    let text = FILE
+        .replace(", replication: none", "")
+        .replace("srv: _kafka._tcp.example.com", "file: b.txt")
+        .replace(
+            "listen: 127.0.0.1:9092-9096",
+            "mode: passthrough, slots: 2, listen: { sni: 127.0.0.1:9092, host: 'b{slot}.k', bootstrap: k }",
+        );
     let list = given("brokers", "b0:9092\n");
     let file = given("passthrough", &text.replace("b.txt", &list.display().to_string()));
 
@@ -75,7 +78,7 @@ fn of_passthrough_it_is_said_what_brokers_must_advertise() {
   virtual cluster main: 127.0.0.1:9092, 2 slots, passthrough; brokers advertise b{slot}.k, slot by slot
     chain primary → secondary, automatic failover, failback by command, on a switch close
 ";
-    assert!(summary.contains(expected), "{summary}");
+    assert!(summary.contains(expected) && !summary.contains("copies nothing"), "{summary}");
     [file, list].iter().for_each(|file| std::fs::remove_file(file).expect("the file"));
 }
 
