@@ -215,6 +215,26 @@ async fn it_says_what_a_failover_means_for_direct_clients_and_names_their_groups
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_printed_steps_adopt_a_cluster_in_use_and_hold_no_empty_one() {
+    let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
+    let steps = |printed: String| {
+        let (_, next) = printed.split_once("\nNext:\n").expect("next steps");
+        Vec::from_iter(next.lines().filter_map(|line| line.strip_prefix("  pointsman ")).map(str::to_owned))
+    };
+    let names =
+        |steps: &[String]| Vec::from_iter(steps.iter().filter_map(|step| step.split(" -").next())).join(", ");
+    let empty = steps(desk.init([&a, &b], "-o empty.yaml", 0));
+    a.create_topic("orders", 1, 1, &[]).expect("a topic");
+
+    let used = steps(desk.init([&a, &b], "", 0));
+
+    assert_eq!(names(&empty), "run, readiness, rehearse");
+    assert_eq!(names(&used), "run, failover hold, clients, failover resume, readiness, rehearse");
+    let _process = spawn(&desk.dir().join("pointsman.yaml"), desk.dir());
+    used[1..5].iter().for_each(|step| desk.until_printed(step, ""));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_topic_that_cannot_be_copied_is_reported_with_the_written_file() {
     let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
     a.create_topic("wider", 1, 1, &[]).and_then(|()| b.create_topic("wider", 2, 1, &[])).expect("a topic");
@@ -223,7 +243,7 @@ async fn a_topic_that_cannot_be_copied_is_reported_with_the_written_file() {
     let printed =
         desk.init([&a, &b], "--cert-file 127.0.0.1.pem --key-file 127.0.0.1.key --users-file users.scram", 3);
 
-    assert!(printed.contains("wider"), "{printed}");
+    assert!(printed.contains("wider") && printed.contains("Next:\n  pointsman check -c"), "{printed}");
     assert!(desk.read("pointsman.yaml").contains("users_file"));
     assert_eq!(desk.command("check -c pointsman.yaml").0, Some(0));
 }
@@ -272,12 +292,29 @@ fn it_takes_over_exported_acls_and_quotas_from_apache_kafka() {
         "--bootstrap-server {server} --alter --user alice --add-config producer_byte_rate=50000,consumer_byte_rate=9e15,request_percentage=5"
     );
     run("kafka-configs", kafka.tool("kafka.admin.ConfigCommand").args(quota.split(' '))).expect("a quota");
+    let configure = |line: &str| run(line, kafka.tool("kafka.admin.ConfigCommand").args(line.split(' ')));
+    configure(&format!(
+        "--bootstrap-server {server} --alter --user-defaults --add-config producer_byte_rate=200000"
+    ))
+    .expect("a default");
     let init = |options| desk.command(&format!("init {server} {} {options}", secondary.addresses()[0])).1;
 
     let (anonymous, printed) = (init("-o anonymous.yaml"), init("--users-file users.scram --synchronous"));
 
     assert!(anonymous.contains("warning: the primary has ACLs"), "{anonymous}");
     assert!(printed.contains("warning: the quota request_percentage of user alice"), "{printed}");
+    for words in [
+        "of primary: producer_byte_rate=200000 for all together",
+        "and no login at Pointsman: CN=it",
+        "  sh rights.sh primary --bootstrap-server",
+    ] {
+        assert!(printed.contains(words), "{words}: {printed}");
+    }
+    let remedy =
+        printed.lines().find_map(|line| line.split_once("run: kafka-configs.sh ")).expect("a remedy");
+    configure(remedy.1).expect("the remedy");
+    let lifted = init("-o lifted.yaml");
+    assert!(lifted.contains("wrote lifted.yaml") && !lifted.contains("applications share"), "{lifted}");
     assert_eq!(desk.command("acls list -f pointsman-acls.yaml"), desk.command("acls list -f own.yaml"));
     let text = desk.read("pointsman.yaml");
     for words in ["pointsman-acls.yaml", "principal: alice, produce: 50000B/s", "replication: synchronous"] {

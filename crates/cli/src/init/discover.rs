@@ -54,6 +54,7 @@ pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<S
         draft.replayed.retain(|topic| !draft.excluded.contains(topic));
     }
     let groups = live::terms::occupied_groups(&config.clusters[0], &primary).await;
+    draft.is_in_use = has_applications(&primary) || groups.as_ref().is_ok_and(|groups| !groups.is_empty());
     Ok(warnings([&primary, &secondary]) + &direct::note(&groups.map_err(|error| error.to_string())))
 }
 
@@ -66,9 +67,13 @@ fn warnings(both: [&Topology; 2]) -> String {
              same topics\n"
         )
     });
-    let is_swapped = both.map(|of| of.topics.keys().any(|topic| !topic.starts_with('_'))) == [false, true];
+    let is_swapped = both.map(has_applications) == [false, true];
     let swapped = "warning: only the secondary has topics, and clients see those of the primary; check the order of the two addresses\n";
     used.unwrap_or_default() + if is_swapped { swapped } else { "" }
+}
+
+fn has_applications(cluster: &Topology) -> bool {
+    cluster.topics.keys().any(|topic| !topic.starts_with('_'))
 }
 
 fn topology(cluster: &Cluster, report: &Report) -> Result<Arc<Topology>, String> {

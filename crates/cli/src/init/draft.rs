@@ -24,6 +24,8 @@ pub(super) struct Draft<'a> {
     pub(super) acls: Option<File>,
     /// Each as YAML.
     pub(super) limits: Vec<String>,
+    /// Whether the primary has topics or groups of applications, which then have to move.
+    pub(super) is_in_use: bool,
 }
 
 pub(super) struct Cluster {
@@ -34,6 +36,8 @@ pub(super) struct Cluster {
     pub(super) origin: Origin,
     /// With two brokers a majority would let neither restart.
     pub(super) needs_one_broker: bool,
+    /// Then Pointsman's user needs ACLs there.
+    pub(super) has_authorizer: bool,
 }
 
 /// A YAML mapping. Its values are YAML already.
@@ -167,6 +171,10 @@ impl fmt::Display for Mapping {
 pub(super) fn absolute(path: &Path) -> Result<String, String> {
     let whole = std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()))?;
     whole.into_os_string().into_string().map_err(|_| format!("{}: the path is not UTF-8", path.display()))
+}
+
+pub(super) fn shell_word(text: &str) -> String {
+    shlex::try_quote(text).unwrap_or_default().into_owned()
 }
 
 fn file(path: Option<&PathBuf>) -> Result<Option<String>, String> {

@@ -2,7 +2,7 @@
 //!
 //! The values name secrets, and never contain one.
 
-use super::draft::absolute;
+use super::draft::{absolute, shell_word};
 use crate::convert::quoted;
 use pointsman_core::config::yaml::{self, Node, Value};
 use std::{
@@ -125,10 +125,6 @@ fn commands(sources: &[String], file: &Path) -> String {
     }
     let file = shell_word(&file.to_string_lossy());
     format!("{lines}  helm install kafka deploy/helm/pointsman -f {file} --set image.repository=REPOSITORY\n")
-}
-
-fn shell_word(text: &str) -> String {
-    shlex::try_quote(text).unwrap_or_default().into_owned()
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ mod draft;
 mod helm;
 mod jaas;
 mod jks;
+mod next;
 mod origin;
 mod properties;
 mod quotas;
@@ -35,41 +36,27 @@ use trial::Trial;
 const FIRST_PORT: u16 = 9092;
 
 pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Error> {
-    let (written, install) = write(args).map_err(|why| format!("{why}\nnothing was written"))?;
+    let (written, draft, install) = write(args).map_err(|why| format!("{why}\nnothing was written"))?;
     say(&written)?;
     let (config, summary) = check::check(&args.output).map_err(Error::Uncertain)?;
     say(&summary)?;
-    let file = args.output.to_string_lossy();
-    let file = shlex::try_quote(&file).unwrap_or_default();
     let (report, is_good) =
         until_signal(async { Ok(check::live_report(&config).await) }).map_err(Error::Uncertain)?;
     say(&report)?;
-    if !is_good {
-        return Err(Error::Uncertain(format!(
-            "the file is written, but the check above has found faults; fix them, and run `pointsman check -c {file} --live`"
-        )));
+    let code = say(&next::steps(&draft, &config, install.as_deref(), !is_good))?;
+    if is_good {
+        return Ok(code);
     }
-    if let Some(commands) = install {
-        return say(&format!(
-            "\nNext:\n{commands}  kubectl exec deploy/kafka-pointsman -- pointsman readiness --wait 1m\n{}",
-            bootstrap_line(&config)
-        ));
-    }
-    let place = if args.etcd.is_empty() { "" } else { ", with these files on each machine of the fleet" };
-    let (admin, clients) = (args.admin_listen, bootstrap_line(&config));
-    say(&format!(
-        "\nNext{place}:\n  pointsman run -c {file}\n  pointsman readiness --admin {admin} --wait 1m\n  pointsman rehearse --admin {admin}\n{clients}"
-    ))
+    let remedy = if draft.clusters.iter().any(|cluster| cluster.has_authorizer) {
+        "the next steps grant missing rights; fix any other fault before the start"
+    } else {
+        "fix them before the next steps"
+    };
+    Err(Error::Uncertain(format!("the file is written, but the check above has found faults; {remedy}")))
 }
 
-fn bootstrap_line(config: &Config) -> String {
-    let slots = config.virtual_clusters[0].slot_addresses();
-    let servers = Vec::from_iter(slots.iter().take(3).map(ToString::to_string)).join(",");
-    format!("Clients use bootstrap.servers={servers}\n")
-}
-
-/// Returns a line for each new file and each warning, and with `--helm` the commands that install the chart.
-fn write(args: &InitArgs) -> Result<(String, Option<String>), String> {
+/// Returns a line for each new file and each warning, the draft, and with `--helm` the commands that install the chart.
+fn write(args: &InitArgs) -> Result<(String, Draft<'_>, Option<String>), String> {
     let name =
         args.output.file_name().and_then(OsStr::to_str).ok_or("--output must name a file, in UTF-8")?;
     let directory = args.output.parent().unwrap_or(Path::new(""));
@@ -107,10 +94,10 @@ fn write(args: &InitArgs) -> Result<(String, Option<String>), String> {
     }
     files.push(File::public(name.to_owned(), text));
     paths.extend(acls_path.filter(|_| draft.acls.is_some()));
-    files.extend(draft.acls);
+    files.extend(draft.acls.take());
     output::write(directory, &files, false)?;
     let lines = paths.iter().map(|path| format!("wrote {}\n", path.display()));
-    Ok((lines.chain([copies, warnings]).collect(), install))
+    Ok((lines.chain([copies, warnings]).collect(), draft, install))
 }
 
 /// The draft with the given addresses, the files that it refers to, and a line for each of them that is a copy.
@@ -131,7 +118,15 @@ fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<Fil
             Access::new(properties, &source).map_err(|why| named(file, why))
         });
         let Access { tls, sasl, files, notes, origin } = access.transpose()?.unwrap_or_default();
-        clusters.push(Cluster { name, servers: servers.clone(), tls, sasl, origin, needs_one_broker: false });
+        clusters.push(Cluster {
+            name,
+            servers: servers.clone(),
+            tls,
+            sasl,
+            origin,
+            needs_one_broker: false,
+            has_authorizer: false,
+        });
         all.extend(files);
         copies.extend(notes);
     }
@@ -146,6 +141,7 @@ fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<Fil
             replayed: Vec::new(),
             acls: None,
             limits: Vec::new(),
+            is_in_use: false,
         },
         all,
         copies,

@@ -2,15 +2,13 @@
 
 use super::draft::Mapping;
 use crate::convert::quoted;
-use pointsman_control::live::terms::Quota;
+use pointsman_control::{access::one_user::UNLIMITED, live::terms::Quota};
 use pointsman_core::limits::TRAFFIC_RULES;
 
 const USER: &str = "user";
 /// In Kafka's words and in ours.
 const SELECTORS: [(&str, &str); 2] = [(USER, "principal"), ("client-id", "client_id")];
 const RATES: [(&str, &str); 2] = [("producer_byte_rate", "produce"), ("consumer_byte_rate", "fetch")];
-/// A quota from this rate on only lifts a default.
-const UNLIMITED: f64 = 1e12;
 const LONGEST_NAME: usize = 250;
 
 /// Returns the limits, and the quotas that none can express.

@@ -1,11 +1,23 @@
 //! The clusters see all clients as Pointsman's user. So the draft takes over what the primary denies them, or says what it cannot.
 
-use super::{draft::Draft, quotas};
+use super::{
+    draft::{Draft, shell_word},
+    quotas,
+};
 use crate::output::File;
-use pointsman_control::live::terms::{self, Terms};
-use pointsman_core::config::{
-    Config,
-    acls::{fault, written},
+use pointsman_control::{
+    access::one_user::{only_users_file, shared_quotas, users_with_acls},
+    kafka::CallError,
+    live::terms::{self, Terms},
+    text_file,
+};
+use pointsman_core::{
+    access::auth::users::Users,
+    config::{
+        Config,
+        acls::{fault, written},
+    },
+    support::error::CLUSTER_AUTHORIZATION_FAILED,
 };
 
 const BY_HAND: &str = "add its super users and allow_everyone_if_no_acl_found to authorization yourself";
@@ -20,6 +32,16 @@ pub(super) async fn take_over(
     let [primary, secondary] =
         [0, 1].map(|at| Box::pin(terms::ask(&config.clusters[at], &draft.clusters[at].servers[0])));
     let (primary, secondary) = tokio::join!(primary, secondary);
+    let mut shared = Vec::new();
+    for ((cluster, config), terms) in
+        draft.clusters.iter_mut().zip(&config.clusters).zip([&primary, &secondary])
+    {
+        let Ok(Terms { acls, quotas, .. }) = terms else { continue };
+        cluster.has_authorizer =
+            matches!(acls, Ok(Some(_)) | Err(CallError::Code { code: CLUSTER_AUTHORIZATION_FAILED, .. }));
+        let warning = quotas.as_ref().ok().and_then(|all| shared_quotas(config, all, &cluster.servers[0]));
+        shared.extend(warning.map(|warning| format!("warning: {warning}")));
+    }
     let needs_acls = draft.args.users_file.is_some() && draft.args.acls_file.is_none();
     let primary =
         match primary.map_err(|why| format!("the primary cannot be asked for its ACLs and quotas: {why}")) {
@@ -30,6 +52,7 @@ pub(super) async fn take_over(
         || draft.clusters[0].sasl.is_some()
         || draft.clusters[0].tls.is_some();
     let mut lines = Vec::from_iter(acls(draft, &primary, acls_name, has_logins));
+    lines.extend(without_login(config, &primary));
     match &primary.quotas {
         Ok(all) => {
             let (limits, left) = quotas::limits(all, draft.args.users_file.is_some());
@@ -43,12 +66,31 @@ pub(super) async fn take_over(
         )),
         Err(_) => {}
     }
+    lines.extend(shared);
     if let Ok(secondary) = secondary {
         let [near, far] = [primary, secondary].map(|of| of.round_trip.as_secs_f64() * 1e3);
         lines.push(format!("a round trip takes {near:.1} ms to the primary and {far:.1} ms to the secondary; with --synchronous \
              a failover loses nothing, and each write with acks=all takes at least {far:.1} ms longer"));
     }
     Ok(lines.iter().flat_map(|line| [line, "\n"]).collect())
+}
+
+fn without_login(config: &Config, primary: &Terms) -> Option<String> {
+    let (file, acls) =
+        (only_users_file(&config.virtual_clusters[0].security)?, primary.acls.as_ref().ok()?.as_ref()?);
+    // The trial has refused a file with faults.
+    let Users(logins) = Users::parse(&text_file::read(file).ok()?).ok()?;
+    let users = users_with_acls(acls, &Vec::from_iter(config.clusters.iter().map(|cluster| &cluster.access)));
+    let missing = users.iter().filter(|user| !logins.contains_key(*user));
+    let missing = Vec::from_iter(missing.map(|user| user.escape_debug().to_string()));
+    (!missing.is_empty()).then(|| {
+        format!(
+            "warning: users have ACLs on the primary, and no login at Pointsman: {}\n  \
+             add each that an application uses, with its present password: pointsman users add NAME -f {}",
+            missing.join(", "),
+            shell_word(&file.to_string_lossy())
+        )
+    })
 }
 
 fn acls(draft: &mut Draft<'_>, primary: &Terms, name: String, has_logins: bool) -> Option<String> {

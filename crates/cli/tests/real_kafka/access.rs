@@ -20,7 +20,8 @@ struct Stage {
     proxy: Proxy,
     clusters: [Cluster; 2],
     kafka: Kafka,
-    _files: Scratch,
+    files: Files,
+    _scratch: Scratch,
 }
 
 impl Stage {
@@ -56,7 +57,7 @@ impl Stage {
                 files.of_clients(&[SCRAM], "")
             )
         });
-        let stage = Self { proxy, clusters, kafka, _files: scratch };
+        let stage = Self { proxy, clusters, kafka, files, _scratch: scratch };
         stage.add_alice(0);
         stage
     }
@@ -136,15 +137,19 @@ fn acls_and_quotas_are_compared_and_copied_in_both_directions() {
     );
     stage.tool(1, ACLS, "--add --allow-principal User:stale --allow-principal User:monitor --group g");
     stage.tool(1, CONFIGS, &format!("--alter --user {USER} --add-config request_percentage=900"));
+    stage.tool(0, ACLS, "--add --allow-principal User:carol --group c");
+    // No client reaches the brokers as carol, eve or stale, so their ACLs may differ.
     stage.until_found(&[
         "blocker secondary lacks ACLs of primary: ALLOW User:alice READ on TOPIC prefix orders-",
-        "warning secondary lacks ACLs of primary: DENY User:eve",
-        "warning secondary has ACLs that primary lacks: ALLOW User:stale",
+        "on each broker of secondary: request_percentage=900 for all together",
+        "users.scram: carol",
         "blocker quotas differ on secondary: consumer_byte_rate of user alice: none instead of 70000",
         "secondary lacks SCRAM users of primary: alice",
     ]);
 
     stage.add_alice(1);
+    stage.files.add_user(Path::new(BINARY), "carol").expect("a login");
+    stage.tool(1, CONFIGS, &format!("--alter --user {USER} --add-config request_percentage=1000000000000"));
     stage.command("reload");
     stage.until_found(&[]);
     stage.until_listed(1, ACLS, &["alice", "eve,", "monitor", USER], &["stale"]);

@@ -5,6 +5,7 @@ pub(crate) mod admin_users;
 pub(crate) mod audit;
 pub(crate) mod certificates;
 pub(crate) mod clusters;
+pub mod one_user;
 pub(crate) mod realm;
 pub(crate) mod security_files;
 mod shared;

@@ -3,11 +3,17 @@
 //! It has its own connections and deadline. Hosted clusters often refuse these requests, and that is at most a warning.
 
 use super::{
-    kinds::{ACCESS, ACCESS_NOT_COPIED, ACCESS_OF_OTHERS, EXTERNAL_RIGHTS, NOT_VISIBLE, UNENFORCED, USERS},
-    scope::{Member, Scope},
+    kinds::{
+        ACCESS, ACCESS_NOT_COPIED, ACCESS_OF_OTHERS, EXTERNAL_RIGHTS, NO_LOGIN, NOT_VISIBLE, SHARED_QUOTAS,
+        UNENFORCED, USERS, USERS_OF_OTHERS,
+    },
+    scope::{ComparedAccess, Member, Scope},
 };
 use crate::{
-    access::clusters::{EVERYBODY, LocalPrincipals, acl_text, user},
+    access::{
+        clusters::{EVERYBODY, LocalPrincipals, acl_text, user},
+        one_user::{shared_quotas, users_with_acls},
+    },
     kafka::{Admin, CallError, admin::access::Quota},
     live::{self, rights},
     tasks::spawn_blocking,
@@ -53,13 +59,17 @@ pub(super) async fn check(scope: &Arc<Scope>, offered: &ApiVersions, standbys: V
     if standbys.is_empty() || !(offered.apis.contains_key(&ApiKey::DESCRIBE_ACLS.0) || is_copied(scope)) {
         return Vec::new();
     }
-    let clients = Clients::of(scope);
-    if !matters(scope, &clients)
-        && let Some((at, found)) = &scope.active.memory.lock().await.access
-        && scope.now < *at + READINESS_UNUSED_ACCESS
-    {
-        return found.clone();
-    }
+    let (clients, last) = (Clients::of(scope), scope.active.memory.lock().await.access.take());
+    let compared = match last {
+        Some(last) if !matters(scope, &clients) && scope.now < last.at + READINESS_UNUSED_ACCESS => last,
+        _ => read_and_compare(scope, clients, standbys).await,
+    };
+    let found = compared.found.iter().cloned().chain(without_login(scope, &compared.users)).collect();
+    scope.active.memory.lock().await.access = Some(compared);
+    found
+}
+
+async fn read_and_compare(scope: &Arc<Scope>, clients: Clients, standbys: Vec<usize>) -> ComparedAccess {
     let mut reads = JoinSet::new();
     for at in standbys {
         let scope = scope.clone();
@@ -67,16 +77,42 @@ pub(super) async fn check(scope: &Arc<Scope>, offered: &ApiVersions, standbys: V
     }
     let (active, standbys, shared) = (read(&scope.active).await, reads.join_all().await, scope.clone());
     let compared = spawn_blocking(move || {
-        let each = standbys
-            .iter()
-            .map(|(at, answers)| compare(&shared, &shared.standbys[*at], &clients, [&active, answers]));
-        Vec::from_iter(each.flatten())
+        let mut found = Vec::from_iter(quotas_of_one_user(&shared, &shared.active, &active));
+        for (at, answers) in &standbys {
+            let standby = &shared.standbys[*at];
+            found.extend(quotas_of_one_user(&shared, standby, answers));
+            found.extend(compare(&shared, standby, &clients, [&active, answers]));
+        }
+        (found, applications(&shared, &active))
     });
-    let found = compared
-        .await
-        .unwrap_or_else(|error| vec![NOT_VISIBLE.found(None, &format!("ACLs are not compared: {error}"))]);
-    scope.active.memory.lock().await.access = Some((scope.now, found.clone()));
-    found
+    let (found, users) = compared.await.unwrap_or_else(|error| {
+        (vec![NOT_VISIBLE.found(None, &format!("ACLs are not compared: {error}"))], BTreeSet::new())
+    });
+    ComparedAccess { at: scope.now, found, users }
+}
+
+fn quotas_of_one_user(scope: &Scope, member: &Member, answers: &Answers) -> Option<Finding> {
+    if scope.is_passthrough || scope.forwards_logins {
+        return None;
+    }
+    let problem = shared_quotas(&member.config, answers.quotas.as_ref().ok()?, member.servers.first()?)?;
+    Some(SHARED_QUOTAS.found(&member.config.name, &problem))
+}
+
+/// The users with ACLs on the active cluster. On a cluster that another chain has too, they may be that chain's.
+fn applications(scope: &Scope, active: &Answers) -> BTreeSet<String> {
+    let chain =
+        Vec::from_iter(scope.standbys.iter().chain([&scope.active]).map(|member| &member.config.access));
+    match &active.acls {
+        Ok(Some(acls)) if scope.active.is_exclusive => users_with_acls(acls, &chain),
+        _ => BTreeSet::new(),
+    }
+}
+
+fn without_login(scope: &Scope, users: &BTreeSet<String>) -> Option<Finding> {
+    let ((file, realm), name) = (scope.logins.as_ref()?, &scope.active.config.name);
+    let what = format!("users have ACLs on {name}, and no login in {}", file.display());
+    NO_LOGIN.naming(name, &what, users.iter().filter(|user| !realm.users.0.contains_key(*user)))
 }
 
 /// The clusters on which IAM policies decide, and no ACL.
@@ -191,21 +227,39 @@ impl Comparison<'_> {
     fn quotas(&mut self, wanted: &[Quota], found: &[Quota]) {
         let mut all = self.local.quota_differences(wanted, found);
         all.retain(|quota| quota.wanted.is_some() || self.standby.is_exclusive);
+        let (name, what) =
+            (&self.standby.config.name, format!("quotas differ on {}", self.standby.config.name));
+        if !matters(self.scope, self.clients) {
+            // The quota of a client id also applies to Pointsman's user.
+            let of_ids = all.extract_if(.., |quota| !quota.entity.contains_key("user"));
+            self.found.extend(ACCESS.blocking_if(false).naming(
+                name,
+                &what,
+                of_ids.map(|quota| quota.to_string()),
+            ));
+        }
         let named = all
             .iter()
             .map(|quota| (format!("{USER}{}", user(&quota.entity).unwrap_or(ANY)), quota.to_string()));
-        self.note(&format!("quotas differ on {}", self.standby.config.name), named);
+        self.note(&what, named);
     }
 
     fn users(&mut self, wanted: &BTreeSet<String>, found: &BTreeSet<String>) {
         let (from, to) = (&self.scope.active.config.name, &self.standby.config.name);
-        let missing = Vec::from_iter(wanted.difference(found).filter(|name| !self.local.has_user(name)));
         // The logins of `credentials` are tried, and may have another mechanism there.
-        let kind = USERS.blocking_if(self.scope.is_passthrough || self.scope.forwards_logins);
-        self.found.extend(kind.naming(to, &format!("{to} lacks SCRAM users of {from}"), missing));
-        let further =
-            found.difference(wanted).filter(|name| self.standby.is_exclusive && !self.local.has_user(name));
-        self.found.extend(USERS.naming(to, &format!("{to} has SCRAM users that {from} lacks"), further));
+        let blocks = self.scope.is_passthrough || self.scope.forwards_logins;
+        let is_used =
+            |name: &&String| is_copied(self.scope) || self.clients.include(&format!("{USER}{name}"));
+        let mut sides = vec![(format!("{to} lacks SCRAM users of {from}"), wanted.difference(found), blocks)];
+        if self.standby.is_exclusive {
+            sides.push((format!("{to} has SCRAM users that {from} lacks"), found.difference(wanted), false));
+        }
+        for (what, names, blocks) in sides {
+            let (used, others): (Vec<_>, Vec<_>) =
+                names.filter(|name| !self.local.has_user(name)).partition(is_used);
+            self.found.extend(USERS.blocking_if(blocks).naming(to, &what, used));
+            self.found.extend(USERS_OF_OTHERS.naming(to, &what, others));
+        }
     }
 
     /// `differences`: each with its principal.

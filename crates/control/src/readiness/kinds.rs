@@ -48,6 +48,11 @@ impl Kind {
         (!names.is_empty()).then(|| self.found(cluster, &format!("{what}: {}{count}", listed(&names))))
     }
 
+    /// Whether a finding is of this kind, or of one that differs only in its remedy or severity.
+    pub(super) fn includes(self, finding: &Finding) -> bool {
+        (self.check, self.consequence) == (finding.check, finding.consequence)
+    }
+
     /// The same as a blocker, or else as a warning.
     pub(super) fn blocking_if(self, blocks: bool) -> Self {
         Self { severity: if blocks { Blocker } else { Warning }, ..self }
@@ -71,6 +76,10 @@ pub(super) const MANUAL: Kind = Kind {
     severity: Blocker,
     consequence: "Clients wait until somebody runs pointsman switch.",
     remedy: "Set failover.automatic to true, and reload.",
+};
+pub(super) const MANUAL_WITH_DIRECT: Kind = Kind {
+    remedy: "Move the applications. When pointsman clients lists no direct ones, set failover.automatic to true, and reload.",
+    ..MANUAL
 };
 pub(super) const HELD_FOR_MAINTENANCE: Kind =
     Kind { remedy: "When you are done, run pointsman failover resume.", ..MANUAL };
@@ -171,6 +180,22 @@ pub(super) const USERS: Kind = Kind {
     severity: Warning,
     consequence: "These users can log in on only one of the clusters.",
     remedy: "Create or delete them yourself, because passwords cannot be copied. Or list them in local_principals.",
+};
+pub(super) const USERS_OF_OTHERS: Kind = Kind {
+    consequence: "Applications that connect directly can log in on only one of the clusters.",
+    ..USERS
+};
+pub(super) const SHARED_QUOTAS: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "One busy application slows the others, and the copy.",
+    remedy: "Do what the finding says; it ends within a minute. To limit each application, use pointsman limit set.",
+};
+pub(super) const NO_LOGIN: Kind = Kind {
+    check: "access",
+    severity: Warning,
+    consequence: "Their applications cannot connect to Pointsman.",
+    remedy: "Add each with its present password: pointsman users add NAME -f FILE. If a user needs no login, delete its ACLs, or list it in local_principals.",
 };
 pub(super) const BAD_CERTIFICATE: Kind = Kind {
     check: "certificates",
@@ -327,6 +352,10 @@ pub(super) const DIRECT: Kind = Kind {
     severity: Warning,
     consequence: "They stay on that cluster at a failover. A planned switch is refused, and a failback waits.",
     remedy: "Give them Pointsman's address as bootstrap.servers. `pointsman clients` lists them.",
+};
+pub(super) const DIRECT_WITHOUT_HOLD: Kind = Kind {
+    remedy: "Give them Pointsman's address as bootstrap.servers; pointsman clients lists them. Until then, pointsman failover hold --for adopting prevents a failover. If you are leaving Pointsman, hold --for leaving.",
+    ..DIRECT
 };
 pub(super) const HASTY: Kind = Kind {
     check: "standby",

@@ -14,6 +14,7 @@ mod external;
 mod holds;
 mod inspect;
 mod kinds;
+mod phase;
 mod rehearsal;
 pub(crate) mod round;
 pub(crate) mod schedule;

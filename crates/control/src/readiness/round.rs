@@ -180,6 +180,7 @@ mod tests {
             standbys: vec![member(1)],
             is_passthrough: false,
             forwards_logins: false,
+            logins: None,
             replication: Replication::default(),
             is_synchronous: false,
             local_principals: crate::access::clusters::LocalPrincipals::configured(&[]),

@@ -9,6 +9,7 @@ use crate::{
 };
 use pointsman_core::{
     Now,
+    access::auth::login::Realm,
     cluster::{Cluster, LogOffsets, topology::Topology},
     config::{Address, ClusterConfig, CopyConfig, Positions, ReadinessConfig, Replication},
     log::{ClusterId, Logs, Topics},
@@ -19,7 +20,7 @@ use pointsman_core::{
     },
 };
 use pointsman_socket::Dialer;
-use std::sync::Arc;
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 use tokio::sync::{Mutex, watch};
 
 /// A chain at the start of a round.
@@ -31,6 +32,8 @@ pub(crate) struct Scope {
     pub(crate) standbys: Vec<Member>,
     pub(crate) is_passthrough: bool,
     pub(crate) forwards_logins: bool,
+    /// The users file with its present content, if clients can log in in no other way.
+    pub(crate) logins: Option<(PathBuf, Arc<Realm>)>,
     pub(crate) replication: Replication,
     /// Whether answers about some topics wait for the copy.
     pub(crate) is_synchronous: bool,
@@ -86,11 +89,20 @@ pub(crate) struct Memory {
     /// Why the login of each principal in `credentials` fails.
     pub(super) logins: Sweep<Option<String>>,
     /// The last comparison of its ACLs, quotas and users with those of the standbys.
-    pub(super) access: Option<(Now, Vec<Finding>)>,
+    pub(super) access: Option<ComparedAccess>,
     /// The stored result as it was last read, or why it never was.
     pub(super) rehearsed: Option<Result<Option<Rehearsed>, String>>,
     /// At most two former end offsets, the older first.
     pub(super) ends: Vec<(Now, LogOffsets)>,
+}
+
+/// The result of reading the clusters' ACLs, quotas and users.
+#[derive(Debug)]
+pub(super) struct ComparedAccess {
+    pub(super) at: Now,
+    pub(super) found: Vec<Finding>,
+    /// Those that have ACLs on the active cluster, and so may need a login.
+    pub(super) users: BTreeSet<String>,
 }
 
 impl Scope {

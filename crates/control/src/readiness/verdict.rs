@@ -5,9 +5,10 @@ use super::{
     coverage::never_copied,
     holds,
     kinds::{
-        BAD_CERTIFICATE, CREDENTIALS, HASTY, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE,
-        PANIC, PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED, UNSEEN,
+        BAD_CERTIFICATE, CREDENTIALS, HASTY, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE, PANIC,
+        PENDING, QUORUM_ONLY, SWITCH, TABLES, UNAVAILABLE, UNHEALTHY, UNPROTECTED, UNSEEN,
     },
+    phase::Phase,
     schedule::{self, Round},
     store,
 };
@@ -15,7 +16,7 @@ use crate::{clock::Clock, live::rights::listed, state::chain_id::ChainId};
 use pointsman_core::{
     Now,
     config::{ReadinessConfig, Replication},
-    failover::{Holds, Purpose},
+    failover::Holds,
     limits::{READINESS_FINDINGS, READINESS_GRACE},
     observe::{
         readiness::{ChainReadiness, Finding, LastRehearsal, Readiness, Severity, Verdict},
@@ -159,17 +160,18 @@ impl Judged<'_> {
         found.extend(fault.map(|why| SWITCH.found(None, why)));
         found
             .extend(self.all.has_panicked.then(|| PANIC.found(None, "a task of this instance has panicked")));
-        found.extend((!self.own.is_automatic).then(|| MANUAL.found(None, "automatic failover is off")));
         found.extend(self.advice());
         let none = Holds::default();
         let held = self.chain.holds.as_ref().unwrap_or(&none);
         found.extend(holds::findings(held, &self.own.unfinished_copies, Clock::unix_ms()));
-        let is_leaving = held.operator.as_ref().is_some_and(|hold| hold.purpose == Purpose::Leaving);
-        let direct = self.chain.direct.as_ref().filter(|direct| !direct.is_empty() && !is_leaving);
-        found.extend(direct.map(|direct| {
-            super::kinds::DIRECT
-                .found(self.chain.active.as_ref(), &format!("clients bypass Pointsman: {direct}"))
-        }));
+        let phase = Phase {
+            hold: held.operator.as_ref().map(|hold| hold.purpose),
+            is_automatic: self.own.is_automatic,
+            is_copied: self.own.replication == Replication::Asynchronous,
+            direct: self.chain.direct.as_deref().filter(|direct| !direct.is_empty()),
+        };
+        found.retain(|finding| phase.shows(finding));
+        found.extend(phase.findings(self.chain.active.as_ref()));
         for standby in self.standbys() {
             if self.is_up(standby) && (is_blind || self.is_cut_off(&standby.name)) {
                 found.extend(self.of_protection(&standby.name));

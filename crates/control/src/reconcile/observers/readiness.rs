@@ -6,7 +6,7 @@ use super::{
     survey::differences,
 };
 use crate::{
-    access::clusters::LocalPrincipals,
+    access::{clusters::LocalPrincipals, one_user::only_users_file},
     readiness::{
         round,
         schedule::{Checks, Rounds, Watched},
@@ -153,6 +153,8 @@ fn scope_of_round(reconciler: &Reconciler, chain: &Chain, watched: &Watched, now
     let (served, replication) = (Arc::new(chain.served_by(&reconciler.context_of(chain))), chain.replication);
     let (routed, ends, groups) = (served.clone(), active.shared.ends.clone(), chain.handover.groups.clone());
     let clusters = reconciler.config.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.name));
+    let realm = reconciler.virtual_clusters.iter().find(|own| own.config.name == of.name);
+    let realm = realm.and_then(|own| Some(own.realm.as_ref()?.load()));
     Some(Scope {
         now,
         config: reconciler.config.readiness,
@@ -160,6 +162,7 @@ fn scope_of_round(reconciler: &Reconciler, chain: &Chain, watched: &Watched, now
         standbys,
         is_passthrough: chain.passthrough.is_some(),
         forwards_logins: of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward),
+        logins: only_users_file(&of.security).map(Into::into).zip(realm),
         replication: chain.replication,
         is_synchronous: chain.synchronous_scope().is_some(),
         local_principals: LocalPrincipals::configured(&Vec::from_iter(
