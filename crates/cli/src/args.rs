@@ -25,8 +25,8 @@ pub(crate) use acls::{About, AclsAction, AclsArgs};
 pub(crate) use admin::{AdminArgs, LoginArgs, Scheme};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorKind};
 pub(crate) use demo::DemoArgs;
-pub(crate) use failover::{FailoverAction, FailoverArgs};
-pub(crate) use fleet::{FleetAction, FleetArgs};
+pub(crate) use failover::{FailoverAction, FailoverArgs, ReportAction};
+pub(crate) use fleet::{FleetAction, FleetArgs, ReloadArgs};
 pub(crate) use init::InitArgs;
 pub(crate) use leave::{FinishArgs, LeaveAction, LeaveArgs};
 pub(crate) use migrate::JobArgs;
@@ -69,9 +69,9 @@ pub(crate) enum Command {
     /// It applies all changes or none. The command prints each change, or the faults and the changes that need a restart. SIGHUP does the
     /// same, with the result in the log.
     ///
-    /// Exit codes: 0 the file is in force, 1 nothing was applied, 2 wrong usage.
-    #[command(after_help = "Examples:\n  pointsman reload")]
-    Reload(AdminArgs),
+    /// Exit codes: 0 the file is in force, 1 an instance has applied nothing, 2 wrong usage.
+    #[command(after_help = "Examples:\n  pointsman reload\n  pointsman reload --all")]
+    Reload(ReloadArgs),
     /// Watch a running process live: clusters, slots, rates and events
     ///
     /// It reads status, closed connections and metrics every second, and changes nothing. Events are switches, clients that were refused or

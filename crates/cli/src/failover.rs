@@ -1,4 +1,6 @@
-//! `pointsman failover`: holds or resumes the automatic moves of chains.
+//! `pointsman failover`: holds or resumes the automatic moves of chains, and shows the reports of past ones.
+
+mod reports;
 
 use crate::{
     args::{FailoverAction, FailoverArgs},
@@ -22,6 +24,9 @@ pub(crate) fn run(args: &FailoverArgs) -> Result<ExitCode, Error> {
             "automatic failover and failback are held",
         ),
         FailoverAction::Resume => ("resume", json!({}), "the hold has ended"),
+        FailoverAction::Reports { action } => {
+            return reports::run(&server, (&name, args.chain.as_deref()), action.as_ref());
+        }
     };
     let path = format!("/v1/virtual-clusters/{}/{verb}", encoded(&name));
     let chains = match &args.chain {
@@ -54,6 +59,8 @@ fn next_step(action: &FailoverAction) -> &'static str {
             "Next: run `pointsman leave --dry-run`.\n"
         }
         FailoverAction::Hold { .. } => "Next: when you are done, run `pointsman failover resume`.\n",
-        FailoverAction::Resume => "Next: run `pointsman readiness --wait 1m`.\n",
+        FailoverAction::Resume | FailoverAction::Reports { .. } => {
+            "Next: run `pointsman readiness --wait 1m`.\n"
+        }
     }
 }

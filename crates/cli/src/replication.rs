@@ -5,7 +5,7 @@ use crate::{
     error::Error,
     http::Server,
     say,
-    status::{list, number, standby_words, text},
+    status::{list, number, report_lines, standby_words, text},
     switch::encoded,
     traffic::table,
 };
@@ -36,13 +36,23 @@ pub(crate) fn run(args: &ReplicationArgs) -> Result<ExitCode, Error> {
         })
     };
     let Some(ReplicationAction::Verify { topic }) = &args.action else {
-        return show(&accepted(server.get_any(&path)?)?, lag_page);
+        let code = show(&accepted(server.get_any(&path)?)?, lag_page)?;
+        return if args.json { Ok(code) } else { say(&open_reports(&server, &name)?) };
     };
     let path = format!("{path}/verify");
     let id = begin(&server, &path, topic)?;
     let report = await_report(&server, &format!("{path}/{id}"), counts)?;
     show(&report, report_page)?;
     Ok(if report["state"] == "equal" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The lag no longer shows what was lost with a cluster that has been replaced.
+fn open_reports(server: &Server, name: &str) -> Result<String, Error> {
+    let status = accepted(server.get_any("/v1/status")?)?;
+    let homes = list(&status["virtual_clusters"]).iter().filter(|of| of["name"] == name);
+    let chains = homes.flat_map(|home| std::iter::once(home).chain(list(&home["further_chains"])));
+    let lines: String = chains.flat_map(report_lines).map(|line| line + "\n").collect();
+    Ok(if lines.is_empty() { lines } else { format!("\n{lines}") })
 }
 
 /// Returns the id of the comparison.

@@ -255,6 +255,7 @@ impl Running {
             peer_listener,
         };
         let control = control::start(startup).await.map_err(StartError::Control)?;
+        control.keep_reports(metrics.clone(), clock);
         let migrations = control.migrations();
         let resets = control::jobs::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
         let data =
@@ -296,6 +297,7 @@ impl Running {
             tasks: tasks_of,
         };
         tasks.spawn(api::serve(admin, api, stop.clone()));
+        tasks.spawn(stop.clone().run_until_cancelled_owned(reloader.clone().on_orders(audit.clone())));
         match hangup {
             Ok(hangup) => drop(tasks.spawn(reloader.on_hangup(hangup, audit, stop.clone()))),
             Err(error) => error!(%error, "SIGHUP cannot be handled; reload by POST /v1/config/reload"),

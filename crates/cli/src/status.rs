@@ -3,6 +3,7 @@
 mod chains;
 mod fleet;
 mod paint;
+mod reports;
 mod standbys;
 mod times;
 
@@ -14,6 +15,7 @@ use crossterm::{
 pub(crate) use fleet::fleet_words;
 use paint::{Colour, Line, Table};
 use pointsman_core::limits::SPANS_WARNING_PERCENT;
+pub(crate) use reports::{report_lines, report_words};
 use serde_json::Value;
 pub(crate) use standbys::{copy_faults, standby_words};
 use std::{
@@ -95,7 +97,7 @@ fn render(status: &Value, now_ms: u64) -> Table {
     }
     for virtual_cluster in list(&status["virtual_clusters"]) {
         table.blank();
-        render_virtual(virtual_cluster, now_ms, &mut table);
+        render_virtual(virtual_cluster, status["fleet"].is_object(), now_ms, &mut table);
     }
     render_readiness(list(&status["readiness"]["chains"]), &mut table);
     render_certificates(list(&status["certificates"]), &mut table);
@@ -178,12 +180,15 @@ pub(crate) fn broker_words(broker: &Value, now_ms: u64) -> String {
     detail.into_iter().chain(since).collect::<Vec<_>>().join(", ")
 }
 
-fn render_virtual(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
+fn render_virtual(virtual_cluster: &Value, is_fleet: bool, now_ms: u64, table: &mut Table) {
     let mut line = Line::new(format!("virtual cluster {}   ", text(&virtual_cluster["name"])), Colour::Bold);
     let alone = virtual_cluster["scope"].as_str() == Some("broker");
     add_active(virtual_cluster, alone, &mut line);
     let connections = number(&virtual_cluster["connections"]);
     line.add(format!("   {}   {connections} connections", text(&virtual_cluster["listen"])), Colour::Plain);
+    if is_fleet {
+        line.add(" to this instance", Colour::Plain);
+    }
     table.push(line);
     let chain: Vec<&str> = list(&virtual_cluster["chain"]).iter().map(text).collect();
     let failback = failback_words(virtual_cluster).map_or(String::new(), |words| format!("   {words}"));

@@ -151,6 +151,7 @@ fn chain(cluster: &str) -> ChainStatus {
         active: Some(cluster.into()),
         pinned: false,
         holds: None,
+        failover_reports: Vec::new(),
         open_transactions: 0,
         switching_to: None,
         failback: None,
@@ -304,6 +305,16 @@ fn home_chain() -> ChainStatus {
         TopicDifference::Partitions { topic: "users".into(), expected: 6, found: 3 },
     ];
     ChainStatus {
+        failover_reports: vec![pointsman_core::observe::status::ReportSummary {
+            id: 1,
+            at_ms: 1_700_000_000_500,
+            from: "primary".into(),
+            to: "secondary".into(),
+            missing_records: 12,
+            uncertain_partitions: 1,
+            needs_attention: true,
+            ..Default::default()
+        }],
         direct: Some(
             DirectClients {
                 topics: vec!["orders".into()],

@@ -30,6 +30,7 @@ mod producers;
 mod readiness;
 mod rehearsal;
 mod replication;
+mod reports;
 mod sharing;
 mod spans;
 mod tables;
@@ -47,6 +48,7 @@ pub use producers::*;
 pub use readiness::*;
 pub use rehearsal::*;
 pub use replication::*;
+pub use reports::*;
 pub use sharing::*;
 pub use spans::*;
 use std::{num::NonZeroU32, time::Duration};
@@ -410,6 +412,10 @@ pub const TIMELINE_FILE: usize = 16 << 20;
 pub const TRAFFIC_INTERVAL: Duration = Duration::from_millis(100);
 /// Samples of a virtual cluster: 3 minutes, 1,800 × 48 bytes = 86 kB.
 pub const TRAFFIC_SAMPLES: usize = 1_800;
+/// Time between two readings from which the rates of a fleet are made. Its instances are not asked more often either.
+pub const RATE_STEP: Duration = FLEET_LIST_AGE;
+/// Such readings of a virtual cluster: 3 minutes, 91 × 220 bytes = 20 kB. Their rates take about 1 kB on their way through etcd.
+pub const RATE_READINGS: usize = 91;
 /// Lifetime of an event stream of the admin API. Its client then has to log in again.
 pub const EVENT_STREAM: Duration = Duration::from_secs(60);
 /// Topics that are recorded of a connection. Their names are shared, so the table has 256 × 25 bytes = 6.4 kB at most.

@@ -3,14 +3,15 @@
 use super::AdminArgs;
 use clap::{Args, Subcommand};
 
-/// Hold or resume automatic failover and failback
+/// Hold or resume automatic failover, and see what failovers have lost
 ///
 /// A hold is stored. It binds all instances of a fleet, and outlasts restarts and reloads. `pointsman switch` still works.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pointsman failover hold --for adopting
   pointsman failover hold --reason \"brokers are upgraded\"
-  pointsman failover resume")]
+  pointsman failover resume
+  pointsman failover reports")]
 pub(crate) struct FailoverArgs {
     #[command(subcommand)]
     pub(crate) action: FailoverAction,
@@ -40,4 +41,36 @@ pub(crate) enum FailoverAction {
     },
     /// Let the configuration decide again. A failover or failback that is due begins at once
     Resume,
+    /// List the reports of failovers
+    ///
+    /// Each failover of a replicated chain gets one, which stays open until you close it.
+    Reports {
+        #[command(subcommand)]
+        action: Option<ReportAction>,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ReportAction {
+    /// Show the records that were lost, came late or were discarded
+    Show {
+        /// The number of the report
+        id: u64,
+    },
+    /// Print a report as JSON, so that producers can resend
+    Export {
+        /// The number of the report
+        id: u64,
+        /// Print its ranges as CSV
+        #[arg(long)]
+        csv: bool,
+    },
+    /// End the reminders in status, readiness and metrics
+    Close {
+        /// The number of the report
+        id: u64,
+        /// What was done about it, in one line
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+    },
 }

@@ -75,6 +75,9 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
     for switch in list(&chain["switches"]).iter().take(3) {
         table.push(Line::new(switch_words(switch, now_ms), Colour::Plain));
     }
+    for line in super::report_lines(chain) {
+        table.push(Line::new(format!("  {line}"), Colour::Warn));
+    }
     standbys::render_protection(&chain["one_log"]["synchronous"], now_ms, table);
     standbys::render(&chain["one_log"], table);
     let only = if list(&chain["one_log"]["standbys"]).is_empty() { "" } else { "only " };

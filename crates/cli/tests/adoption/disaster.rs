@@ -45,7 +45,7 @@ pub(super) fn fail_over_with_late_records(site: &mut Site, guide: &Guide) {
 
 fn assess(site: &Site, guide: &Guide) {
     site.until("the secondary serves", |main| main["active"] == "secondary");
-    for words in ["status", "pointsman replication"] {
+    for words in ["status", "pointsman replication", "failover reports"] {
         guide.step(words).exits(site, &[0, 1]);
     }
 }

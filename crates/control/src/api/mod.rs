@@ -10,6 +10,7 @@ mod config;
 mod connections;
 mod details;
 mod events;
+mod failovers;
 mod forget;
 mod guard;
 pub mod health_listeners;

@@ -2,7 +2,7 @@
 
 use super::{
     answer::{Failure, Health, Ready},
-    config::{Changed, Invalid, Refused},
+    config::{Changed, FleetReload, Invalid, Refused},
     connections::Connections,
     forget::Forgotten,
     lists::Session,
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     adoption::leave::report as leave,
-    console::{acls, audit, clients, groups, members, partitions, timelines, topics, users},
+    console::{acls, audit, clients, groups, members, partitions, rates, timelines, topics, users},
     handle::{Decision, topic_offsets::TopicOffsets},
     jobs::{
         migration::{Job, Order, Overview},
@@ -73,6 +73,7 @@ pub(super) const ROUTES: &[Operation] = &[
             SEARCH,
             OF_TOPIC,
             SORT.of(Kind::Words(topics::ACCEPTED.orders)),
+            SCOPE,
             OFFSET,
             LIMIT,
         ])
@@ -100,6 +101,13 @@ pub(super) const ROUTES: &[Operation] = &[
             LIMIT,
         ])
         .answers(&[json::<clients::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
+    get("/v1/rates", "rates", "connections, requests and bytes per second of the whole fleet")
+        .details("It waits up to 7 s for an instance that does not answer, and names it in `warnings`.")
+        .parameters(&[
+            OF_VIRTUAL_CLUSTER,
+            parameter("scope", "Whose traffic; default: fleet").of(Kind::Words(&["fleet", "instance"])),
+        ])
+        .answers(&[json::<rates::Page>(200, "The sums"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get("/v1/timelines", "timelines", "the steps of the last switches, and the traffic around them")
         .parameters(&[
             OF_VIRTUAL_CLUSTER,
@@ -186,6 +194,13 @@ pub(super) const ROUTES: &[Operation] = &[
             json::<Invalid>(422, "The file has faults or cannot be read"),
             SHUTTING_DOWN,
         ]),
+    post("/v1/fleet/reload", "reloadFleet", "lets every instance read its configuration file")
+        .details("Takes no body. The others are asked only if this instance has applied its own file.")
+        .answers(&[
+            json::<FleetReload>(200, "Each file is in force"),
+            json::<FleetReload>(409, "An instance has applied nothing, or has not answered"),
+            SHUTTING_DOWN,
+        ]),
     post("/v1/fleet/forget", "forget", "ends the wait for former instances of a fleet")
         .details("Takes no body. Make sure first that no instance in `fleet.failsafe.awaited` runs.")
         .answers(&[json::<Forgotten>(200, "Nobody is awaited any more"), SHUTTING_DOWN]),
@@ -240,6 +255,9 @@ pub(super) const ROUTES: &[Operation] = &[
         .parameters(&[NAME])
         .optional_body::<switch::ResumeBody>()
         .answers(HOLD_ANSWERS),
+    super::failovers::LIST,
+    super::failovers::SHOW,
+    super::failovers::CLOSE,
     get("/v1/usage", "usage", "who has produced and consumed how much")
         .parameters(&[
             parameter(

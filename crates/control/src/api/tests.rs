@@ -71,6 +71,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 Request::PollTopics(_, reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
                 Request::PreviewChain(..) | Request::AddChain(..) | Request::Served(_) => {}
+                Request::Histories(reply) => drop(reply),
                 Request::RollCall(reply) | Request::ForgetMembers(reply) => {
                     drop(reply.send(vec!["proxy-3".into()]));
                 }
@@ -250,8 +251,8 @@ async fn the_description_has_exactly_the_routes_that_exist() {
             );
             continue;
         }
-        if path.contains("/leave") || path.ends_with("/rehearsal") {
-            // These need clusters: see `cli/tests/adoption/` and `cli/tests/replication/rehearsal.rs`.
+        if path.contains("/leave") || path.contains("/failovers") || path.ends_with("/rehearsal") {
+            // These need clusters: see `cli/tests/adoption/` and `cli/tests/replication/`.
             assert_eq!(running.json(method, &path.replace(['{', '}'], "")).await.0, 404);
             continue;
         }
@@ -306,6 +307,8 @@ async fn real_answers_are_what_the_description_says() {
         (&unready, "GET", "/readyz", 503),
         (&running, "POST", "/v1/config/reload", 200),
         (&running, "POST", "/v1/fleet/forget", 200),
+        (&running, "POST", "/v1/fleet/reload", 200),
+        (&broken, "POST", "/v1/fleet/reload", 409),
         (&refusing, "POST", "/v1/config/reload", 409),
         (&broken, "POST", "/v1/config/reload", 422),
         (&missing, "POST", "/v1/config/reload", 422),

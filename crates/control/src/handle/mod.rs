@@ -1,7 +1,9 @@
 //! Requests to the reconcile loop, which makes all decisions.
 
+pub(crate) mod history;
 pub(crate) mod lists;
 pub mod preview;
+pub(crate) mod reloads;
 pub(crate) mod served;
 pub mod topic_offsets;
 
@@ -42,6 +44,8 @@ pub enum Request {
     Copies(Arc<str>, oneshot::Sender<Option<Copies>>),
     /// The chains with one log that a cluster serves now.
     Served(oneshot::Sender<Vec<crate::handle::served::ServedChain>>),
+    /// The histories of the replicated chains. It takes what their deliveries have found.
+    Histories(oneshot::Sender<Vec<history::History>>),
     /// Polls the topics of a cluster. The answer comes after that.
     PollTopics(Arc<str>, oneshot::Sender<()>),
     /// The snapshot that was published last.
@@ -236,8 +240,12 @@ pub struct Handle {
     pub(crate) instance: Option<Arc<str>>,
     /// An operator's clean copy waits for one that goes on by itself.
     pub(crate) clean_turn: Arc<tokio::sync::Mutex<()>>,
+    /// A random number by which a clean copy tells this process from an earlier one of the same instance.
+    pub(crate) process: Arc<std::sync::OnceLock<u64>>,
     /// Only with `peer_listen`.
     pub(crate) archive: Option<Arc<Archive>>,
+    pub(crate) reports: crate::state::reports::Reports,
+    pub(crate) reloads: Arc<reloads::Orders>,
     recent: Arc<lists::Recent>,
 }
 
@@ -255,7 +263,10 @@ impl Handle {
                 requests,
                 instance: None,
                 clean_turn: Arc::default(),
+                process: Arc::default(),
                 archive: None,
+                reports: Default::default(),
+                reloads: Arc::default(),
                 recent: Arc::default(),
             },
             receiver,

@@ -12,6 +12,7 @@ mod lags;
 mod process;
 mod readiness;
 mod replication;
+mod reports;
 mod samples;
 mod text;
 mod traffic;
@@ -319,6 +320,8 @@ pub const FAMILIES: &[Family] = &[
     readiness::READY,
     readiness::FINDINGS,
     direct::DIRECT,
+    reports::OPEN,
+    reports::RECORDS,
     replication::LAG_RECORDS,
     replication::LAG_SECONDS,
     replication::LATE_RECORDS,

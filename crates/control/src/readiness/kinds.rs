@@ -91,6 +91,12 @@ pub(super) const HELD_FOR_LEAVING: Kind = Kind {
     remedy: "Go on with pointsman leave --dry-run. To stay, move direct applications back, and run pointsman failover resume.",
     ..MANUAL
 };
+pub(super) const OPEN_LOSS: Kind = Kind {
+    check: "losses",
+    severity: Warning,
+    consequence: "Consumers get them only if their cluster returns with them, or their producers resend them.",
+    remedy: "Run pointsman failover reports. Export each one for the producers, and then close it.",
+};
 pub(super) const CLEAN_COPY: Kind = Kind {
     check: "topics",
     severity: Blocker,

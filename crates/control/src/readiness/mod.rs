@@ -14,6 +14,7 @@ mod external;
 mod holds;
 mod inspect;
 mod kinds;
+mod losses;
 mod phase;
 mod rehearsal;
 pub(crate) mod round;

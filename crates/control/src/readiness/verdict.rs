@@ -161,6 +161,7 @@ impl Judged<'_> {
         found
             .extend(self.all.has_panicked.then(|| PANIC.found(None, "a task of this instance has panicked")));
         found.extend(self.advice());
+        found.extend(super::losses::finding(&self.chain.failover_reports));
         let none = Holds::default();
         let held = self.chain.holds.as_ref().unwrap_or(&none);
         found.extend(holds::findings(held, &self.own.unfinished_copies, Clock::unix_ms()));

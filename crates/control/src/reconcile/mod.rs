@@ -174,6 +174,11 @@ impl ControlPlane {
         self.migrations.clone()
     }
 
+    /// From now on failovers get reports. Call this once, and not for a rehearsal.
+    pub fn keep_reports(&self, metrics: AllMetrics, clock: Clock) {
+        self.tasks.spawn(crate::jobs::reports::keep(self.handle(), self.snapshots(), metrics, clock));
+    }
+
     /// Sends requests to the reconcile loop.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
@@ -323,6 +328,7 @@ async fn launch(
     let tasks = Tasks::default();
     let (mut handle, requests) = Handle::new();
     (handle.instance, handle.archive) = (fleet.as_ref().map(|fleet| fleet.1.name().clone()), archive);
+    handle.reports = state::reports::Reports::new(&startup.config.state);
     changes.iter().for_each(|changes| changes.clone().follow(&tasks));
     let (mut reconciler, events, snapshots) = Reconciler::new(
         unrouted::completed(&startup.config, state),
@@ -334,6 +340,7 @@ async fn launch(
             metrics: startup.metrics,
             audit: startup.audit,
             changes,
+            reports: handle.reports.clone(),
             tasks: tasks.clone(),
             answer: observers::lists::answer_query,
         },
@@ -408,6 +415,7 @@ pub(crate) struct Surroundings {
     pub(crate) metrics: AllMetrics,
     pub(crate) audit: Arc<Audit>,
     pub(crate) changes: Option<Arc<Changes>>,
+    pub(crate) reports: state::reports::Reports,
     pub(crate) tasks: Tasks,
     /// Answers the query of another instance, which has asked at this Unix time. It blocks.
     pub(crate) answer: fn(&str, u64, &AllMetrics, &Audit, Option<&Archive>) -> String,

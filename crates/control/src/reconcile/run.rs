@@ -4,6 +4,7 @@ use super::{
     events::Event,
     membership::Fleet,
     observers::{
+        histories::histories,
         readiness::ReadinessWatch,
         spares::want_spares,
         standbys::{copied_standbys, served_chains},
@@ -82,7 +83,10 @@ impl Loop {
                 let _ = reply.send(());
             }
             // The status must not show a switch that may yet be dropped.
-            Request::Status(_) if reconciler.has_unstored_switch() => self.deferred.push(request),
+            Request::Status(_) | Request::Histories(_) if reconciler.has_unstored_switch() => {
+                self.deferred.push(request);
+            }
+            Request::Histories(reply) => drop(reply.send(histories(reconciler))),
             Request::Status(reply) => {
                 let evidence = self.readiness.readiness_evidence(reconciler, reconciler.around.clock.now());
                 let draft = status::Draft::new(reconciler, evidence);

@@ -59,6 +59,7 @@ fn surroundings() -> Surroundings {
         metrics: vec![("main".into(), Arc::default())],
         audit: Arc::default(),
         changes: None,
+        reports: Default::default(),
         answer: answer_query,
         tasks: Tasks::default(),
     }

@@ -8,6 +8,7 @@ mod expired;
 use super::{
     clients::Clients,
     cuts,
+    found::Read,
     link::{Event, Fault, Hold, Link, Request},
     partition::Order,
 };
@@ -18,7 +19,7 @@ use pointsman_core::{
     limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
     log::{
         OPEN, Places, Rule, Span,
-        copy::{DeletedKeys, Discards, FetchedBatch, ForeignRecords, LateRecords, Owed, Searched},
+        copy::{DeletedKeys, Discards, Fetched, FetchedBatch, ForeignRecords, LateRecords, Owed, Searched},
         standby::Delivered,
         synchronous::RecentBatches,
     },
@@ -71,6 +72,27 @@ struct Delivery {
     premises: Premises,
     /// The producers of a waiting topic resend these batches only after the delivery.
     batches: Vec<Fact>,
+    read: Read,
+}
+
+/// An unfinished clean copy is owed to nobody, because its originals are still there. A finished one has deleted its own first offset.
+async fn add_late(
+    (records, read): (&mut dyn Owed, &mut Read),
+    (holder, log): (&mut Brokers, &TopicPartition),
+    fetched: &Fetched,
+) -> Result<(), Fault> {
+    let (batches, mut start) = (fetched.batches()?, OPEN);
+    if batches.iter().any(|batch| batch.clean_base().is_some()) {
+        let offsets = holder.offsets(std::slice::from_ref(log)).await.remove(log);
+        start = holder.side.part(offsets.map(Ok))?.start;
+    }
+    for batch in batches {
+        let is_committed = batch.is_committed && batch.clean_base() < Some(start);
+        let batch = FetchedBatch { is_committed, ..batch };
+        records.add(&batch)?;
+        read.add(&batch);
+    }
+    Ok(())
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -144,12 +166,12 @@ impl Deliverer {
         };
         let (term, taken) =
             (self.waiting_term(log, &place).filter(|_| tail.is_none()), RecentBatches::default());
-        let mut has_hole = false;
+        let (mut has_hole, mut read) = (false, Read::default());
         while let Some(offset) = records.wanted() {
             let holder =
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
             let fetched = holder.read_on(log, offset, true).await?;
-            fetched.batches()?.iter().try_for_each(|batch| records.add(batch))?;
+            add_late((&mut *records, &mut read), (holder, log), &fetched).await?;
             has_hole |= fetched.has_hole(&(offset..place.end));
             if let Some(term) = term {
                 taken.note(
@@ -187,7 +209,7 @@ impl Deliverer {
         let compared = records.compared_from(spans.open().first).min(kept.map_or(OPEN, |kept| kept.first));
         let batches = term.map(|term| taken.seal(term)).unwrap_or_default();
         let mut delivery =
-            Delivery { log: log.clone(), compared, records, start, order, searched, premises, batches };
+            Delivery { log: log.clone(), compared, records, start, order, searched, premises, batches, read };
         self.compare(&mut delivery).await?;
         let (is_last, whole) =
             (delivery.records.end() >= place.number(place.end), spans.places(place.cluster));
@@ -416,6 +438,7 @@ impl Deliverer {
             link.around.facts.iter().for_each(|facts| facts.note(fact.clone()));
         }
         report_discarded(link, log, &records.discarded());
+        delivery.read.report(link, (log, order), &**records, &delivered);
         let (end, has_unmatched_keys) = (records.end(), records.has_unmatched_keys());
         let log_end = order.log_end.filter(|_| end >= order.place.number(order.place.end));
         let delivered = Delivered { end, log_end, has_unmatched_keys, matched_from: records.matched_from() };

@@ -70,6 +70,8 @@ pub(crate) struct Around {
     pub(crate) delivering: Arc<tokio::sync::Mutex<()>>,
     /// The last reports of all copiers of the chain.
     pub(crate) discarded: watch::Sender<Vec<Discarded>>,
+    /// What their deliveries have read, until the reports of failovers take it.
+    pub(crate) found: watch::Sender<Vec<crate::state::reports::facts::Found>>,
     pub(crate) clock: Clock,
     /// The copier's own group.
     pub(crate) tasks: Tasks,

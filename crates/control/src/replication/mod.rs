@@ -8,7 +8,7 @@
 //! | `lane.rs` | copies partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `driver.rs` | packs and writes batches, for lanes and for `migrate --copy` |
 //! | `origins.rs` | tells the standby who has written the batches, so that every instance recognises resent ones |
-//! | `late.rs` | delivers the records that only the standby has. `clients.rs` tells whose they are |
+//! | `late.rs` | delivers the records that only the standby has. `clients.rs` tells whose they are, and `found.rs` reports them |
 //! | `passed_over.rs` | delivers the active cluster's own late values of tables, while the standby is down |
 //! | `aborts.rs` | ends the transactions that a switch has left open on the standby |
 //! | `replay.rs` | takes open transactions along at a planned switch |
@@ -43,6 +43,7 @@ pub(crate) mod driver;
 mod ends;
 mod exchange;
 mod former;
+mod found;
 mod intrusions;
 mod journal;
 mod lag;

@@ -12,7 +12,7 @@ pub(crate) struct Share {
     /// By standby. Without an entry this instance copies all.
     copiers: BTreeMap<ClusterId, Copiers>,
     /// Only the leader changes places, delivers late records, and copies commits and deletions.
-    pub(super) leads: bool,
+    pub(crate) leads: bool,
     /// It copies commits while the fleet serves without etcd, and so has no leader.
     is_deputy: bool,
 }

@@ -19,6 +19,7 @@ pub(super) mod fleet;
 pub(crate) mod hours;
 mod live;
 pub(super) mod rehearsals;
+pub(super) mod reports;
 mod root;
 mod space;
 mod wire;

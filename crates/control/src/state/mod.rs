@@ -20,6 +20,7 @@ mod open;
 mod paths;
 mod place;
 pub(crate) mod rehearsals;
+pub(crate) mod reports;
 pub mod routing;
 pub(crate) mod text;
 mod writer;

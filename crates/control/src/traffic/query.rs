@@ -353,7 +353,7 @@ fn decoded(text: &str) -> Option<String> {
 
 /// Clients choose their names. A spreadsheet may take one that does not begin with a letter for a formula, a number or a date, unless an
 /// apostrophe precedes it.
-fn cell(text: &str) -> String {
+pub(crate) fn cell(text: &str) -> String {
     let is_plain = text.chars().next().is_none_or(|first| first.is_alphabetic() || first == '_');
     format!("\"{}{}\"", if is_plain { "" } else { "'" }, text.replace('"', "\"\""))
 }

@@ -68,6 +68,11 @@ impl Growth {
         self.ends.known().map(|(topic, partition, _)| (topic, partition))
     }
 
+    /// The highest ends that brokers have named. An acknowledgement counts only with the first record of its batch.
+    pub fn named(&self) -> &LogOffsets {
+        &self.ends
+    }
+
     /// Whether it is small enough for etcd.
     pub fn fits_report(&self) -> bool {
         self.ends.len() + self.sent.len() <= GROWTH_REPORTED

@@ -7,12 +7,14 @@ mod counts;
 mod fleet;
 mod interrupted;
 mod mirror;
+mod reports;
 
 pub use crate::{log::SpanUsage, producers::holders::InterruptedTransaction};
 pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting, Reaches};
 pub use interrupted::Interrupted;
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
+pub use reports::ReportSummary;
 
 use super::{
     readiness::Readiness,
@@ -305,6 +307,9 @@ pub struct ChainStatus {
     pub switches_by_cause: BTreeMap<Reason, u64>,
     /// The last switches, newest first.
     pub switches: Vec<SwitchStatus>,
+    /// The open reports of its failovers, newest first. It is missing if there is none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failover_reports: Vec<ReportSummary>,
     /// With `positions: one_log`: what its logs lie on.
     pub one_log: Option<OneLogStatus>,
     /// Groups that were seen since the process started.

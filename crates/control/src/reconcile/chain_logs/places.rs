@@ -35,6 +35,7 @@ pub(crate) struct Copiers {
     pub(crate) views: Option<watch::Sender<Arc<View>>>,
     pub(crate) delivering: Arc<Mutex<()>>,
     pub(crate) discarded: watch::Sender<Vec<Discarded>>,
+    pub(crate) found: watch::Sender<Vec<crate::state::reports::facts::Found>>,
     /// A copier waits for a switch in place, to deliver late records of compacted topics.
     pub(crate) hold: Option<oneshot::Sender<Hold>>,
     /// From the end of a replay to that of its fence.

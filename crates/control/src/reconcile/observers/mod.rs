@@ -3,6 +3,7 @@
 //! Only the loop and its start import these files.
 
 mod compacted;
+pub(super) mod histories;
 pub(super) mod lists;
 pub(super) mod readiness;
 mod shadowed;

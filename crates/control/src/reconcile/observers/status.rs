@@ -297,6 +297,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
         switches_total: chain.switches_total,
         switches_by_cause: chain.switches_by_cause.clone(),
         switches: chain.switches.iter().cloned().collect(),
+        failover_reports: reconciler.around.reports.open_of(chain.id.name()),
         one_log: chain.one_log.as_ref().map(|logs| OneLogStatus {
             topics: logs.logs().iter().count(),
             left_out: chain

@@ -221,6 +221,7 @@ impl Chain {
             members: self.handover.members.clone(),
             delivering: logs.copiers.delivering.clone(),
             discarded: logs.copiers.discarded.clone(),
+            found: logs.copiers.found.clone(),
             clock: cx.around.clock,
             tasks: cx.around.tasks.for_copier(),
         })

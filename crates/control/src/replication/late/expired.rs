@@ -65,6 +65,7 @@ impl Deliverer {
                 searched,
                 premises,
                 batches: Vec::new(),
+                read: Default::default(),
             };
             room = self.delete_keys(delivery, room).await?;
         }

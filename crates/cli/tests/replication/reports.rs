@@ -1,0 +1,166 @@
+//! `pointsman failover reports`.
+
+use super::{client::*, fleet::join, world::*};
+use pointsman_sandbox::client::batch::Stamp;
+use pointsman_testkit::{
+    etcd::etcd_or_skip,
+    fleet::{host, state},
+};
+use serde_json::{Value, json};
+
+const LOSS: &str = "failover report 1: at least 2 records were lost with primary";
+
+/// The secondary takes over without two records, whose producer is returned.
+fn fail_over_without_two_records(world: &World) -> Client {
+    let producer = world.connect().with_id("=billing");
+    until_polled(world);
+    world.stall(SECONDARY, ORDERS);
+    assert_eq!(["b", "c"].map(|word| producer.write(ORDERS, word)), [1, 2]);
+    world.fail_over();
+    producer
+}
+
+/// From then on the last instance notes the offsets of acknowledgements.
+fn until_polled(world: &World) {
+    until_eq(|| world.status()["clusters"][PRIMARY]["offsets_age_s"].is_number(), &true);
+}
+
+/// Waits until the report has one range, with these fields.
+#[track_caller]
+fn until_range(world: &World, fields: &Value) -> Value {
+    until(|| {
+        let text = world.command("failover reports export 1")?;
+        let report: Value = serde_json::from_str(&text).expect("JSON");
+        let has = |(name, value): (&String, &Value)| report["ranges"][0][name] == *value;
+        let matches = report["ranges"][1].is_null() && fields.as_object().expect("fields").iter().all(has);
+        matches.then_some(report).ok_or(text)
+    })
+}
+
+#[track_caller]
+fn until_mentioned(world: &World, command: &str, expected: bool) {
+    until(|| {
+        let page = world.command(command)?;
+        (page.contains(LOSS) == expected).then_some(()).ok_or(page)
+    });
+}
+
+#[test]
+fn a_loss_outlasts_a_restart_and_an_empty_cluster_until_it_is_closed() {
+    let mut world = World::copied(2, "a");
+    let copied_ms = world.client.timestamps(ORDERS)[0];
+    let _connected = fail_over_without_two_records(&world);
+    until_range(&world, &json!({ "fate": "missing", "records": 2, "from_ms": copied_ms }));
+
+    world.restart(|_| ());
+    world.replace(PRIMARY);
+
+    let report = until_range(&world, &json!({ "fate": "lost", "first_offset": 1, "last_offset": 2 }));
+    assert!(report["pause_ms"].is_u64() && report["reason"].to_string().contains("lost quorum"), "{report}");
+    assert_eq!(report["ranges"][0]["last_possible_offset"], world.connect().write(ORDERS, "d") - 1);
+    world.until_found("warning", "losses", "1 (2 lost)");
+    ["status", "replication"].iter().for_each(|command| until_mentioned(&world, command, true));
+    let [list, page, csv] = ["", " show 1", " export 1 --csv"]
+        .map(|words| world.command(&format!("failover reports{words}")).expect("a report"));
+    assert!(list.contains("open") && page.contains("1 to 2, at most to"), "{list}{page}");
+    assert!(csv.contains("\r\n\"orders\",0,lost,1,2,") && csv.contains(",\"'=billing ("), "{csv}");
+    for (words, cause) in [("close 2", "no failover report"), ("close 1 --reason a\nb", "one line")] {
+        let error = world.command(&format!("failover reports {words}")).expect_err("a refusal");
+        assert!(error.contains(cause), "{error}");
+    }
+
+    world.command("failover reports close 1 --reason resent").expect("it is closed");
+
+    until_mentioned(&world, "status", false);
+    world.until_logged("failovers/1/close");
+    world.restart(|_| ());
+    let page = until(|| world.command("failover reports show 1"));
+    assert!(page.contains("closed at") && page.contains(": resent"), "{page}");
+}
+
+#[test]
+fn late_records_are_listed_exactly_and_a_planned_switch_gets_no_report() {
+    let world = World::copied(2, "a");
+    let producer = world.client.producer(None);
+    world.stall(SECONDARY, ORDERS);
+    for (sequence, word) in [(0, "b"), (1, "c")] {
+        world.client.produce(ORDERS, batch(word, Stamp { sequence, ..producer }), None);
+    }
+    let times = world.client.timestamps(ORDERS);
+    world.fail_over();
+
+    world.revive(PRIMARY);
+
+    let expected = json!({
+        "fate": "late", "first_offset": 1, "last_offset": 2, "last_possible_offset": null, "records": 2,
+        "from_ms": times[1], "until_ms": times[2], "exact_times": true,
+    });
+    let report = until_range(&world, &expected);
+    let range = &report["ranges"][0];
+    assert_eq!(world.client.read_from(ORDERS, range["delivered_at"].as_i64().expect("an offset")), "b c");
+    assert!(report["needs_attention"] == false && range["producer_ids"][0].is_i64(), "{report}");
+    world.switch(PRIMARY);
+    world.until_ready(SECONDARY);
+    world.fail_over();
+    // The second report is that of the second failover.
+    until_eq(|| world.status()["virtual_clusters"][0]["failover_reports"][0]["id"].clone(), &2);
+    assert_eq!(world.status()["virtual_clusters"][0]["failover_reports"][0]["from"], "primary");
+}
+
+#[test]
+fn a_synchronous_failover_lists_what_it_discards() {
+    let world = World::new(2).synchronous("timeout: 20s").start();
+    world.until_ready(SECONDARY);
+    world.client.write(ORDERS, "a");
+    world.stall(SECONDARY, ORDERS);
+    world.direct[PRIMARY].produce(ORDERS, batch("in doubt", Stamp::NONE), None);
+    world.fail_over();
+
+    world.revive(PRIMARY);
+
+    let expected = json!({ "fate": "discarded", "cluster_offset": 1, "records": 2, "exact_times": true });
+    assert_eq!(until_range(&world, &expected)["needs_attention"], true);
+}
+
+#[test]
+fn a_topic_without_a_copy_is_lost_from_its_start() {
+    let mut world = World::new(2);
+    world.main += ", copy: { exclude: [orders] }";
+    let mut world = world.start();
+    until_polled(&world);
+    world.client.write(ORDERS, "a");
+    world.client.write(ORDERS, "b");
+    world.fail_over();
+    until_range(&world, &json!({ "fate": "missing" }));
+
+    world.replace(PRIMARY);
+
+    until_range(&world, &json!({ "fate": "lost", "first_offset": 0, "last_offset": 1, "from_ms": null }));
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn a_fleet_has_one_report_that_outlasts_its_leader_and_that_any_instance_closes() {
+    let Some(etcd) = etcd_or_skip("a_fleet_has_one_report_that_outlasts_its_leader") else { return };
+    let mut world = World::new(2);
+    (0..2).for_each(|_| join(&mut world, &etcd));
+    world.write_copied(ORDERS, "a");
+    // Only the follower knows this producer.
+    let _connected = fail_over_without_two_records(&world);
+    until(|| {
+        world
+            .command("failover reports show 1")
+            .and_then(|page| page.contains("=billing").then_some(()).ok_or(page))
+    });
+
+    world.instances[0].process.kill();
+    world.replace(PRIMARY);
+
+    until_mentioned(&world, "status", true);
+    world.spawn(&state(std::slice::from_ref(&etcd), host(2), "on_state_loss: fence"));
+    until_mentioned(&world, "status", true);
+    world.command("failover reports close 1").expect("it is closed");
+    let closed =
+        world.instances[1].until(|status| status["virtual_clusters"][0]["failover_reports"].is_null());
+    closed.expect("no report is open");
+}
