@@ -296,7 +296,7 @@ impl Acceptor {
 
     /// Notes a refused client certificate for the audit log.
     fn audit_certificate(&self, peer: SocketAddr, why: &str) {
-        let refused = || Refused { principal: None, host: peer.ip(), why: why.to_owned() };
+        let refused = || Refused { principal: None, client_id: None, host: peer.ip(), why: why.to_owned() };
         self.shared.metrics.audit.failed_logins.note(refused);
     }
 

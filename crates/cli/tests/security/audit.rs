@@ -19,7 +19,9 @@ use serde_json::{Value, json};
 use std::fs;
 use tokio::task::block_in_place;
 
-/// A process with an audit log. Its user `billing` has no rights.
+const CLIENT_ID: &str = "app\n\"1\"";
+
+/// A process with an audit log. Its user `billing` has no rights, and `legacy` has no login.
 fn start(files: &Scratch, bootstrap: &str) -> Proxy {
     start_with(files, bootstrap, "")
 }
@@ -27,7 +29,8 @@ fn start(files: &Scratch, bootstrap: &str) -> Proxy {
 /// `more`: another key of the virtual cluster.
 fn start_with(files: &Scratch, bootstrap: &str, more: &str) -> Proxy {
     pointsman(files, &["users", "add", "billing", "-f", "users.scram"], PASSWORD);
-    fs::write(files.0.join("acls.yaml"), "[]\n").expect("a writable file");
+    fs::write(files.0.join("acls.yaml"), "[{ allow: 'User:legacy', operations: READ, topic: old }]\n")
+        .expect("a writable file");
     let (port, dir) = (free_ports(1).expect("a port")[0], files.0.display());
     let proxy = Proxy::start_on(vec![port], |admin| {
         format!(
@@ -53,6 +56,7 @@ fn client(proxy: &Proxy, user: Option<&str>) -> Raw {
 
 fn fail_to_log_in(proxy: &Proxy, user: &str, password: &str) {
     let mut client = client(proxy, None);
+    client.client_id = CLIENT_ID;
     client.call(17, 1, &Struct::new().with("Mechanism", "PLAIN")).expect("an answer");
     let login = Struct::new().with("AuthBytes", Bytes::from(format!("\0{user}\0{password}")));
     assert_eq!(client.call(36, 1, &login).expect("an answer").i16("ErrorCode"), 58);
@@ -70,20 +74,25 @@ fn until_audited(proxy: &Proxy, files: &Scratch, fields: &Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn failed_logins_are_audited_with_known_users_only() {
+async fn failed_logins_name_the_client_id_and_known_users_only() {
     let cluster = Cluster::start(ClusterSpec::new("primary", 1)).await.expect("a cluster");
     let files = Scratch::new();
     let proxy = block_in_place(|| start(&files, &cluster.bootstrap()));
 
     block_in_place(|| {
         fail_to_log_in(&proxy, "billing", "planted-password");
+        fail_to_log_in(&proxy, "legacy", "planted-password");
         fail_to_log_in(&proxy, "planted-in-the-wrong-field", "billing");
     });
 
-    for user in [json!("User:billing"), Value::Null] {
+    for user in [json!("User:billing"), json!("User:legacy"), Value::Null] {
         let expected = json!({ "user": user, "from": "127.0.0.1", "request": "login to virtual cluster main",
-                               "status": 401, "error": "invalid credentials", "count": 1 });
+                               "status": 401, "error": "invalid credentials", "count": 1, "client_id": "app?\"1\"" });
         until_audited(&proxy, &files, &expected);
+    }
+    for user in [r#"user "billing""#, r#"user "legacy""#, "unknown user"] {
+        let words = format!("invalid credentials ({user}, client id {CLIENT_ID:?})");
+        proxy.until(|| if proxy.log().contains(&words) { Ok(()) } else { Err(words.clone()) });
     }
     let logs = fs::read_to_string(files.0.join("audit.log")).expect("an audit log") + &proxy.log();
     assert!(!logs.contains("planted"), "{logs}");

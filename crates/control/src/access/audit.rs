@@ -72,6 +72,9 @@ struct Line {
     at: String,
     #[serde(flatten)]
     entry: Entry,
+    /// Of a Kafka client. Refusals that differ only in it share a `count`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client_id: Option<Arc<str>>,
     /// Number of similar requests that have been refused so far.
     #[serde(skip_serializing_if = "Option::is_none")]
     count: Option<u64>,
@@ -82,7 +85,7 @@ struct Line {
 
 impl Line {
     fn new(entry: Entry) -> Self {
-        Self { at: date::utc(Clock::unix_ms()), entry, count: None, suppressed: None }
+        Self { at: date::utc(Clock::unix_ms()), entry, client_id: None, count: None, suppressed: None }
     }
 }
 

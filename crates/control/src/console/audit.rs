@@ -38,11 +38,11 @@ pub(crate) fn list(recent: &Recent, query: &Query, others: &Others) -> Page {
 }
 
 fn matches(entry: &Listed, query: &Query) -> bool {
-    let Listed { user, from, request, details, error, .. } = entry;
+    let Listed { user, client_id, from, request, details, error, .. } = entry;
     let concerns = |name: &str| {
         request.contains(&format!("/virtual-clusters/{name}/"))
             || request.ends_with(&format!("virtual cluster {name}"))
     };
-    let mut texts = [user, from, error].into_iter().flatten().chain([request, details]);
+    let mut texts = [user, client_id, from, error].into_iter().flatten().chain([request, details]);
     query.virtual_cluster.as_deref().is_none_or(concerns) && texts.any(|text| query.finds(text))
 }

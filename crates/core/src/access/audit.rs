@@ -28,6 +28,8 @@ pub struct Events {
 pub struct Refused {
     /// With its type. `None`: the client has named no known user. Other names are never kept, because they may be passwords.
     pub principal: Option<Arc<str>>,
+    /// The client id; `None`: the client has sent none.
+    pub client_id: Option<Arc<str>>,
     /// The client's address.
     pub host: IpAddr,
     /// The reason, without a secret.

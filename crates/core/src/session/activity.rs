@@ -20,7 +20,7 @@ use pointsman_wire::{
     ApiKey, cursor::Kind, edit::walk, error::DecodeError, header::RequestHeader,
     tables::produce_response as ids, value::Struct,
 };
-use std::hash::BuildHasher;
+use std::{hash::BuildHasher, sync::Arc};
 use uuid::Uuid;
 
 /// The record of a client among the open connections. The branches of a mesh write to the same record.
@@ -30,6 +30,10 @@ pub(super) struct Activity {
 }
 
 impl Activity {
+    pub(super) fn client_id(&self) -> Option<Arc<str>> {
+        self.tracker.client_id()
+    }
+
     pub(super) fn note_principal(&self, name: &str) {
         self.tracker.principal(name);
     }

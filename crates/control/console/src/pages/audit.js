@@ -12,7 +12,7 @@ export function Audit({ status, params }) {
   /** @type {import("../ui.js").Column<Api.AuditEntry>[]} */
   const columns = [
     ["When", (entry) => twoLines(when(Date.parse(entry.at) || 0), html`<time>${entry.at.slice(11, 19)} UTC</time>`)],
-    ["Who", ({ user, from, agent }) => twoLines(name(user ?? ""), [from, agent].filter(Boolean).join(", "))],
+    ["Who", who],
     ["What", what, "wide"],
     ["Result", (entry) => twoLines(result(entry), entry.instance), "figure"],
   ];
@@ -20,6 +20,12 @@ export function Audit({ status, params }) {
   const body = loaded(answer, (data) => [missing(data), table(data.entries, columns, none), list.pager(data.total)]);
   return html`${heading("Audit log", `Who changed what, and who was refused${scope(status)}`)}
     ${card("Newest entries", body, list.controls)}`;
+}
+
+/** @param {Api.AuditEntry} entry */
+function who({ user, from, agent, client_id }) {
+  const origin = [from, agent, client_id && `client id ${client_id}`].filter(Boolean).join(", ");
+  return twoLines(name(user ?? ""), origin && html`<bdi>${origin}</bdi>`);
 }
 
 /** @param {Api.AuditEntry} entry */

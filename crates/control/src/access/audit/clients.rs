@@ -83,7 +83,9 @@ impl Refusals {
         refusals.into_iter().filter_map(|refused| self.line(refused, now)).collect()
     }
 
-    fn line(&mut self, refused: Refused, now: Instant) -> Option<Line> {
+    fn line(&mut self, mut refused: Refused, now: Instant) -> Option<Line> {
+        // A client that varies its id must not fill the table.
+        let client_id = refused.client_id.take();
         if self.seen.len() >= limits::AUDIT_REFUSED && !self.seen.contains_key(&refused) {
             self.suppressed += 1;
             return None;
@@ -91,9 +93,9 @@ impl Refusals {
         let seen = self.seen.entry(refused.clone()).or_insert((0, now));
         let count = seen.0 + 1;
         *seen = (count, now);
-        let Refused { principal, host, why } = refused;
+        let Refused { principal, host, why, .. } = refused;
         let entry = Entry { user: principal, from: Some(host.to_canonical()), ..self.entry(Some(why)) };
-        is_power_of_ten(count).then(|| Line { count: Some(count), ..Line::new(entry) })
+        is_power_of_ten(count).then(|| Line { client_id, count: Some(count), ..Line::new(entry) })
     }
 
     /// The line with the number of suppressed refusals: one in [`limits::LOG_INTERVAL`], and one at the end.
@@ -122,7 +124,7 @@ mod tests {
     use std::net::IpAddr;
 
     fn refused(why: usize) -> Refused {
-        Refused { principal: None, host: IpAddr::from([10, 0, 0, 1]), why: why.to_string() }
+        Refused { principal: None, client_id: None, host: IpAddr::from([10, 0, 0, 1]), why: why.to_string() }
     }
 
     fn counts(lines: &[Line]) -> Vec<u64> {
@@ -148,6 +150,15 @@ mod tests {
         assert_eq!(counts(&refusals.lines((vec![refused(0), refused(1)], 0), now)), [1]);
         assert!(refusals.summary(now, true).is_none());
         assert_eq!(counts(&refusals.lines((vec![refused(0)], 0), now + limits::AUDIT_MEMORY)), [1]);
+    }
+
+    #[test]
+    fn refusals_with_other_client_ids_are_counted_together() {
+        let named = |number: u8| Refused { client_id: Some(number.to_string().into()), ..refused(0) };
+        let mut refusals = Refusals::new("login".into(), 401);
+        let lines = refusals.lines(((1..=10).map(named).collect(), 0), Instant::now());
+        let ids: Vec<_> = lines.iter().map(|line| line.client_id.as_deref()).collect();
+        assert_eq!((ids, refusals.seen.len()), (vec![Some("1"), Some("10")], 1));
     }
 
     #[test]

@@ -28,6 +28,9 @@ pub(crate) struct Listed {
     pub(crate) user: Option<String>,
     pub(crate) from: Option<String>,
     pub(crate) agent: Option<String>,
+    /// Of a Kafka client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) client_id: Option<String>,
     pub(crate) request: String,
     pub(crate) status: u64,
     /// It has only asked for the effect of a command.
@@ -83,6 +86,7 @@ impl Listed {
             user: text("user"),
             from: text("from"),
             agent: text("agent"),
+            client_id: text("client_id"),
             request: text("request")?,
             status: line["status"].as_u64()?,
             dry_run: line["asked"]["dry_run"] == true,

@@ -150,7 +150,7 @@ pub enum Outcome {
     Done(Identity, Vec<u8>),
     /// The client is refused.
     Refused(Refusal),
-    /// The client is refused, and has named this known user. Only the audit log may tell the two apart.
+    /// The client is refused, and has named this user. The name may be a password in the wrong field.
     UserRefused(String, Refusal),
     /// A broker of the cluster has to say whether the client is this one: it is to be shown these credentials.
     Ask(Identity, Credentials),
@@ -159,10 +159,10 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Adds the name to a refusal, if there is such a user. Any other name may be a password in the wrong field.
-    fn naming(self, name: String, users: &Users) -> Self {
+    /// Adds the name to a refusal.
+    fn naming(self, name: String) -> Self {
         match self {
-            Self::Refused(refusal) if users.0.contains_key(&name) => Self::UserRefused(name, refusal),
+            Self::Refused(refusal) => Self::UserRefused(name, refusal),
             other => other,
         }
     }
@@ -301,7 +301,7 @@ impl Login {
                         realm.check(&name, &password, host, now)?;
                         Ok(Outcome::Done(Identity::of(name.clone(), mechanism), Vec::new()))
                     })
-                    .naming(name, &realm.users),
+                    .naming(name),
                 Err(refusal) => Outcome::Refused(refusal),
             },
             State::Begun(Mechanism::OAuthBearer) => token(realm, message, now),
@@ -321,7 +321,7 @@ impl Login {
                     let last = sent.verify(message)?;
                     Ok(Outcome::Done(Identity::of(name.clone(), mechanism), last))
                 });
-                outcome.naming(name, &realm.users)
+                outcome.naming(name)
             }
             State::TokenRefused(fault) => Outcome::Refused(Refusal::Token(fault)),
         }

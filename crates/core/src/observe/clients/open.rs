@@ -122,6 +122,11 @@ impl Tracker {
         lock(&record.activity).apis.push(api);
     }
 
+    /// `None`: the client has sent no request, or no client id.
+    pub(crate) fn client_id(&self) -> Option<Arc<str>> {
+        self.activity().map(|activity| activity.client_id.clone()).filter(|id| !id.is_empty())
+    }
+
     pub(crate) fn principal(&self, name: &str) {
         if let Some(mut activity) = self.activity() {
             activity.principal.get_or_insert_with(|| shortened(name).into());

@@ -16,7 +16,11 @@ use crate::{
     },
     limits,
     observe::{clients::Presence, metrics::CloseReason},
-    session::{Close, ExchangeId, Output, Session, access::forward::Shown, pipeline::exchange::State},
+    session::{
+        Close, ExchangeId, Output, Session,
+        access::{audit::Claim, forward::Shown},
+        pipeline::exchange::State,
+    },
     support::error::{ILLEGAL_SASL_STATE, SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM},
 };
 use bytes::{Bytes, BytesMut};
@@ -46,6 +50,8 @@ pub(crate) struct Authentication {
     /// When the client has to have proved who it is.
     until: Option<Now>,
     refused: Option<Refused>,
+    /// The user name of a refused login.
+    pub(super) claim: Option<Claim>,
     /// A message with a token whose key is not known yet.
     early: Option<Early>,
     /// What brokers are shown, where they judge logins.
@@ -91,6 +97,7 @@ impl Authentication {
             presence: None,
             until: None,
             refused: None,
+            claim: None,
             early: None,
             credentials: None,
             shown: None,
@@ -229,7 +236,7 @@ impl Session {
         if !is_offered {
             // As a broker does, it ends the connection.
             let why = unsupported(mechanism, &realm);
-            self.note_failed_login(None, &why);
+            self.note_failed_login(&why);
             self.turn_away(&why, out);
         }
     }
@@ -276,15 +283,18 @@ impl Session {
             Outcome::Challenge(next, auth_bytes) => {
                 // Counted now, because not every client acknowledges the refusal.
                 if let Some(fault) = next.refused_token() {
-                    self.note_failed_login(None, &fault);
+                    self.note_failed_login(&fault);
                 }
                 self.access.authentication.login = Some(next);
                 self.answer(id, &Struct::new().with("AuthBytes", Bytes::from(auth_bytes)), out);
             }
             Outcome::Done(identity, auth_bytes) => self.let_in(id, realm, identity, auth_bytes, now, out),
             Outcome::Refused(Refusal::Token(fault)) => self.postpone(Refused::checked(id, &fault, now)),
-            Outcome::Refused(refusal) => self.refuse_login(id, None, refusal, now),
-            Outcome::UserRefused(user, refusal) => self.refuse_login(id, Some(user.as_str()), refusal, now),
+            Outcome::Refused(refusal) => self.refuse_login(id, refusal, now),
+            Outcome::UserRefused(user, refusal) => {
+                self.note_claim(&user);
+                self.refuse_login(id, refusal, now);
+            }
             Outcome::UnknownKey(_) => self.keep_waiting(id, &TokenFault::UnknownKey, now),
             Outcome::Ask(identity, _) if self.is_other(&identity) => self.keep_waiting(id, &OTHER, now),
             Outcome::Ask(identity, credentials) => self.show(id, identity, credentials, out),
@@ -343,13 +353,12 @@ impl Session {
 
     /// Counts a failed attempt, and answers it later.
     pub(crate) fn keep_waiting(&mut self, id: ExchangeId, why: &dyn fmt::Display, now: Now) {
-        self.note_failed_login(None, why);
+        self.note_failed_login(why);
         self.postpone(Refused::checked(id, why, now));
     }
 
-    /// `user`: the known user that the client has named.
-    fn refuse_login(&mut self, id: ExchangeId, user: Option<&str>, why: Refusal, now: Now) {
-        self.note_failed_login(user, &why);
+    fn refuse_login(&mut self, id: ExchangeId, why: Refusal, now: Now) {
+        self.note_failed_login(&why);
         if why != Refusal::TooOften {
             return self.postpone(Refused::checked(id, &why, now));
         }
@@ -390,7 +399,11 @@ impl Session {
     /// The reason to log for a connection that ended for `reported`. A refused token comes first: some clients just leave after it.
     pub fn close_reason(&self, reported: Close) -> Close {
         let refused = self.access.authentication.refused_token();
-        refused.map_or(reported, |fault| not_authenticated(&fault.to_string()))
+        let mut close = refused.map_or(reported, |fault| not_authenticated(&fault.to_string()));
+        if close.reason == CloseReason::NotAuthenticated {
+            close.detail = self.with_claimant(close.detail);
+        }
+        close
     }
 }
 

@@ -80,7 +80,10 @@ impl Session {
         let client = self.identity().map_or("the client", |identity| &identity.name);
         let words = format!("cluster {cluster} does not let {client} in: {why}");
         match self.access.authentication.shown.take_if(|shown| shown.peer == Some(peer)) {
-            Some(shown) => self.keep_waiting(shown.id, &words, now),
+            Some(shown) => {
+                self.note_claim(&shown.identity.name);
+                self.keep_waiting(shown.id, &words, now);
+            }
             None => close(CloseReason::UpstreamDenied, words, out),
         }
     }
