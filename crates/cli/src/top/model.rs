@@ -17,8 +17,21 @@ pub(super) struct Model {
     pub(super) status: Arc<Value>,
     /// By name of the virtual cluster; none before the second answer, and while there is no answer.
     pub(super) rates: BTreeMap<String, Rates>,
+    /// Whose rates and connections those are.
+    pub(super) counted: Counted,
     /// The newest stands last.
     pub(super) events: Vec<Event>,
+}
+
+/// The instances whose traffic is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Counted {
+    /// The process is in no fleet.
+    Alone,
+    /// It has not given the figures of its fleet.
+    Instance,
+    /// So many instances have answered, and so many have not.
+    Fleet { instances: usize, missing: usize },
 }
 
 /// Whether the admin API answers.

@@ -1,8 +1,9 @@
 //! From answers of the admin API, one after the other, to models. Pure: time is an argument.
 
 use super::{
+    fleet,
     metrics::{Counters, counters, quantile},
-    model::{Answer, Event, Model, Rates},
+    model::{Answer, Counted, Event, Model, Rates},
 };
 use crate::{
     screen::events::EventKind,
@@ -30,6 +31,8 @@ pub(super) struct Monitor {
     seen: VecDeque<Event>,
     /// Why connections of clients were refused or closed.
     closed: Vec<Event>,
+    /// The last answer of `GET /v1/rates`; null: there is none.
+    of_fleet: Value,
 }
 
 impl Monitor {
@@ -40,13 +43,29 @@ impl Monitor {
             answer: Answer::Awaited,
             status: Arc::new(Value::Null),
             rates: BTreeMap::new(),
+            counted: Counted::Alone,
             events: Vec::new(),
         };
-        Self { model, counted: None, seen: VecDeque::new(), closed: Vec::new() }
+        Self { model, counted: None, seen: VecDeque::new(), closed: Vec::new(), of_fleet: Value::Null }
     }
 
     pub(super) fn model(&self) -> Model {
         self.model.clone()
+    }
+
+    pub(super) fn is_fleet(&self) -> bool {
+        self.model.status["fleet"].is_object()
+    }
+
+    /// Takes the answer of `GET /v1/rates`, before that of the status. An instance that is newly missing is an event.
+    pub(super) fn update_fleet(&mut self, answer: Option<&str>) {
+        let answer: Value = answer.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        for warning in list(&answer["warnings"]) {
+            if !list(&self.of_fleet["warnings"]).contains(warning) {
+                self.note(EventKind::Problem, text(warning).into());
+            }
+        }
+        self.of_fleet = answer;
     }
 
     /// Takes the answer of `GET /v1/connections`, before that of the status.
@@ -90,6 +109,10 @@ impl Monitor {
         self.model.rates =
             then.map(|(then, since)| rates(&then, &now, at.saturating_sub(since))).unwrap_or_default();
         self.counted = Some((now, at));
+        self.model.counted = Counted::Alone;
+        if self.is_fleet() {
+            fleet::apply(&self.of_fleet, &mut self.model);
+        }
     }
 
     fn missed(&mut self, why: String) {
@@ -296,6 +319,33 @@ mod tests {
         let expected = "client 10.0.0.7 closed, 12 times: unknown CA; compare the CA";
         assert_eq!(words[1], (70_000, expected.into()), "between the switches: {words:?}");
         assert_eq!(words.len(), 3, "{words:?}");
+    }
+
+    #[test]
+    fn a_fleet_has_the_sums_of_its_instances_or_says_that_it_has_not() {
+        let (mut monitor, mut status) = (Monitor::new("127.0.0.1:9901"), sample::status());
+        status["fleet"] = serde_json::json!({ "instance": "a" });
+        let sums = r#"{"instances":["a","b"],"warnings":["instance c is missing"],"virtual_clusters":
+            [{"name":"main","connections":90,"requests_per_s":7.5,"steps":[[1,1,1,1,1],[4,3,0,800,60]]}]}"#;
+        let mut look = |answer| {
+            monitor.update_fleet(answer);
+            monitor.update(Ok((status.to_string(), page(1, 1))), 0, Duration::ZERO);
+            monitor.model()
+        };
+
+        let [_, whole, own] = [Some(sums), Some(sums), None].map(&mut look);
+
+        assert_eq!(whole.counted, Counted::Fleet { instances: 2, missing: 1 });
+        assert_eq!(
+            whole.rates["main"],
+            Rates { received: 800.0, sent: 60.0, requests: 7.5, ..Rates::default() }
+        );
+        assert_eq!(whole.events.iter().filter(|e| e.text == "instance c is missing").count(), 1);
+        assert_eq!(
+            [&whole, &own].map(|model| number(&model.status["virtual_clusters"][0]["connections"])),
+            [90, 31]
+        );
+        assert_eq!((own.counted, own.rates["main"]), (Counted::Instance, Rates::default()));
     }
 
     #[test]

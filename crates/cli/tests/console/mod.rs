@@ -2,6 +2,7 @@
 
 mod actions;
 mod cost;
+mod figures;
 mod routes;
 #[path = "../../../control/src/api/schema.rs"]
 mod schema;

@@ -22,6 +22,9 @@ pub(crate) fn check(stage: &Stage) {
         let answer = described("Error", stage.until(&format!("/v1/topics?{query}"), |_| true));
         assert!(answer.to_string().contains(expected), "{answer}");
     }
+    let is_busy = |page: &Value| page["virtual_clusters"][0]["produce_p99_s"].is_number();
+    let rates = described("Rates", stage.until("/v1/rates?virtual_cluster=main", is_busy));
+    assert_eq!((&rates["instances"], &rates["virtual_clusters"][1]), (&json!([]), &Value::Null));
     let session = described("Session", stage.until("/v1/session", |_| true));
     assert_eq!(session, json!({ "user": "victor", "role": "viewer", "commands": false }));
     for path in ["topics", "groups", "clients", "timelines", "events", "session", "users", "acls", "audit"] {

@@ -1,6 +1,7 @@
 // The first line after a failover: that clients are served, and what the lost cluster has kept.
 
 import { count, listed, relative } from "./format.js";
+import { graveReports } from "./reports.js";
 
 /** The switch that left a lost cluster, if clients have not moved since. @param {Api.Chain} chain */
 function lastFailover({ switches: [last, before] }) {
@@ -51,6 +52,8 @@ export function aftermath({ chain, label }, { clusters, fleet }) {
   const refusal = chain.one_log?.synchronous?.refusing ? ", but writes are refused" : "";
   const served = `Clients of ${label} are served by ${chain.active} after a ${event}${refusal}.`;
   const left = [...leftBehind(chain, failover)];
-  if (left.length) return ["warn", served, `Left behind on ${failover.from}: ${left.join("; ")}.`];
+  const reports = graveReports(chain).map(({ id }) => `Failover report ${id} is open.`);
+  const findings = left.length ? [`Left behind on ${failover.from}: ${left.join("; ")}.`, ...reports] : reports;
+  if (findings.length) return ["warn", served, findings.join(" ")];
   return [refusal ? "warn" : "good", served, nothingFound(chain, failover.from)];
 }

@@ -1,7 +1,9 @@
 // A chain at a glance: who serves, why, and what is unread.
 
 import { count, date, duration, number, words } from "./format.js";
-import { protection } from "./replication.js";
+import { held } from "./hold.js";
+import { connections, counted } from "./rates.js";
+import { copyLags, protection } from "./replication.js";
 import { ChainCommands } from "./switch.js";
 import { badge, card, facts, href, html, table, twoLines, when } from "./ui.js";
 
@@ -44,8 +46,9 @@ function role(of, { name, quorum }) {
   return quorum ? badge("plain", "standby") : badge("bad", "no quorum");
 }
 
-/** Clients on the left, clusters on the right, and the track that is set. @param {NamedChain} of @param {Api.Status} status */
-function tracks(of, status) {
+/** Clients on the left, clusters on the right, and the track that is set. @param {NamedChain} of @param {Api.Status} status
+ * @param {import("./rates.js").FleetRates} rates */
+function tracks(of, status, rates) {
   const clusters = of.chain.chain.flatMap((name) => status.clusters.filter((cluster) => cluster.name === name));
   const set = clusters.map((cluster) => serving(of).includes(cluster.name));
   const paths = clusters.map((_, i) => {
@@ -62,7 +65,9 @@ function tracks(of, status) {
     </li>`,
   );
   return html`<div class="tracks">
-    <div class="station"><strong>${count(of.owner.connections, "connection")}</strong><small>${of.owner.listen}</small></div>
+    <div class="station">
+      <strong>${count(connections(of.owner, rates), "connection")}</strong><small>${counted(status, rates) ?? of.owner.listen}</small>
+    </div>
     <div class="points">
       <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
         ${paths.filter((_, i) => !set[i])}${paths.filter((_, i) => set[i])}
@@ -82,15 +87,8 @@ function outlook(chain) {
   return `Failback when ${chain.chain[0]} has had quorum for ${duration(chain.failback_after_s * 1000)}${copy}`;
 }
 
-/** @param {NonNullable<Api.Chain["holds"]>} holds */
-function held({ operator, clean_copies }) {
-  const own = operator ? [`for ${operator.purpose}${operator.reason ? `: ${operator.reason}` : ""}`] : [];
-  const copies = Object.keys(clean_copies).map((topic) => `until the clean copy of ${topic} is finished`);
-  return html`${badge("warn", "held")} ${[...own, ...copies].join("; ")}`;
-}
-
-/** @param {NamedChain} of @param {import("./ui.js").Page} page */
-export function chainCard(of, { status, session, params }) {
+/** @param {NamedChain} of @param {import("./ui.js").Page} page @param {import("./rates.js").FleetRates} rates */
+export function chainCard(of, { status, session, params }, rates) {
   const [last] = of.chain.switches;
   const details = href("virtual-cluster", { virtual_cluster: of.owner.name });
   const late = (of.chain.one_log?.standbys ?? []).map(({ late_records, cluster }) => ({ records: late_records, cluster }));
@@ -102,12 +100,13 @@ export function chainCard(of, { status, session, params }) {
     Why: last && twoLines(last.reason, last.caller),
     Unread: left.length ? html`<a href=${details}>${left.join(", ")}</a>` : "No stranded records known",
     Records: protection(of.chain),
-    Failover: of.chain.holds && held(of.chain.holds),
+    Copy: copyLags(of.chain),
+    Failover: held(of.chain),
     Next: outlook(of.chain),
   });
   const actions = html`${!params.virtual_cluster && html`<a class="button" href=${details}>Details</a>`}
     <${ChainCommands} key=${of.label} of=${of} status=${status} session=${session} />`;
-  return card(of.label, html`<div class="body glance">${tracks(of, status)}${summary}</div>`, actions);
+  return card(of.label, html`<div class="body glance">${tracks(of, status, rates)}${summary}</div>`, actions);
 }
 
 /** The switches of some chains, newest first. @param {NamedChain[]} chains @param {number} most */

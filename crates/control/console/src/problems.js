@@ -3,8 +3,11 @@
 import { chainsOf, serving } from "./chain.js";
 import { directProblems } from "./direct.js";
 import { count } from "./format.js";
+import { holdProblems } from "./hold.js";
+import { rateProblems } from "./rates.js";
 import { readinessProblems } from "./readiness.js";
 import { copyProblems, protectionProblems } from "./replication.js";
+import { reportProblems } from "./reports.js";
 import { href } from "./ui.js";
 
 /** @typedef {[tone: "bad" | "warn", text: string, link?: string]} Problem */
@@ -52,6 +55,8 @@ function* find(status) {
       if (!serving(of).length) yield ["bad", `No cluster serves ${of.label}`, link];
       for (const copy of of.chain.one_log?.standbys ?? []) yield* copyProblems(copy, link);
       yield* protectionProblems(of, link);
+      yield* reportProblems(of, link);
+      yield* holdProblems(of, link);
       yield* directProblems(of);
       if (absent.total) yield ["warn", `${of.label}: ${count(absent.total, "group")} not seen since the switch`, link];
       for (const { cluster, total } of differences)
@@ -85,6 +90,8 @@ function* ofBreakers(breakers) {
   }
 }
 
-/** The worst first. @param {Api.Status} status @param {Api.Breakers["breakers"]} breakers */
-export const problems = (status, breakers) =>
-  [...find(status), ...ofBreakers(breakers)].sort(([a], [b]) => Number(b === "bad") - Number(a === "bad"));
+/** The worst first. @param {Api.Status} status @param {Api.Breakers["breakers"]} breakers @param {import("./rates.js").FleetRates} rates */
+export const problems = (status, breakers, rates) =>
+  [...find(status), ...ofBreakers(breakers), ...rateProblems(rates)].sort(
+    ([a], [b]) => Number(b === "bad") - Number(a === "bad"),
+  );

@@ -55,10 +55,33 @@ export function* copyProblems(copy, page) {
   else if (lag > BEHIND) yield ["warn", `The copy on ${cluster} is ${seconds(lag)} behind`, page];
 }
 
+/** @param {Api.StandbyCopy} copy */
+function copyLag({ cluster, state, reachable, lag_records: records, lag_seconds: time }) {
+  if (!state) return html`<div>${cluster}: not measured yet</div>`;
+  const trouble = reachable ? state !== "following" && badge(TONES[state], words(state)) : badge("warn", "waits for quorum");
+  return html`<div>${cluster} lacks ${count(records, "record")}, ${seconds(time)} ${trouble}</div>`;
+}
+
+/** How far each standby is behind. @param {Api.Chain} chain */
+export function copyLags({ one_log }) {
+  const mirrored = (one_log?.uncopied ?? []).map(
+    ({ from, to, records }) => html`<div>${to} lacks about ${count(records, "record")} of ${from}</div>`,
+  );
+  const lines = [...(one_log?.standbys ?? []).map(copyLag), ...mirrored];
+  return lines.length > 0 && lines;
+}
+
+/** @param {Api.StandbyCopy[]} copies */
+function asynchronous(copies) {
+  if (copies.some(({ reachable, ready }) => reachable && ready))
+    return twoLines(badge("info", "copied asynchronously"), "What the copy lacks comes late after a failover, or is lost");
+  return copies.length > 0 && twoLines(badge("warn", "unprotected"), "No copy is up to date");
+}
+
 /** @param {Api.Chain} chain */
 export function protection({ one_log }) {
   const synchronous = one_log?.synchronous;
-  if (!synchronous) return null;
+  if (!synchronous) return asynchronous(one_log?.standbys ?? []);
   const standbys = synchronous.standbys.map((s) => `${s.cluster}: ${s.in_sync ? "in sync" : (s.reason ?? "not in sync")}`);
   return twoLines(synchronous.protected ? badge("good", "protected") : badge("bad", "unprotected"), standbys.join("; "));
 }

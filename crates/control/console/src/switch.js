@@ -4,6 +4,7 @@ import { post } from "./api.js";
 import { Confirmation } from "./dialog.js";
 import { directSummary, directTable } from "./direct.js";
 import { count, number } from "./format.js";
+import { HoldCommands } from "./hold.js";
 import { copyFacts } from "./replication.js";
 import { command, facts, html, loaded, name, notice, table, withControl } from "./ui.js";
 import { useEffect, useState } from "./vendor/hooks.js";
@@ -30,6 +31,7 @@ export function ChainCommands({ of, status, session }) {
   <//>`;
   return html`
     ${of.chain.pinned && command(session, "Unpin…", () => setOpen("release"))}
+    <${HoldCommands} of=${of} session=${session} />
     ${command(session, "Switch…", () => setOpen("switch"))}
     ${open === "release" && release}
     ${open === "switch" && html`<${SwitchDialog} of=${of} status=${status} onClose=${close} />`}`;
@@ -91,7 +93,7 @@ function SwitchDialog({ of, status, onClose }) {
       </select>
     </label>
     <h3>Dry run: nothing has changed yet</h3>
-    ${outdated ? notice("warn", OUTDATED) : loaded(dryRun, (decided) => decided.preview && consequences(decided.preview, to))}
+    ${outdated ? notice("warn", OUTDATED) : loaded(dryRun, (decided) => decided.preview && consequences(decided.preview, to, status))}
     ${(choice.force || isBehind || !hasQuorum(to)) && consent(`Switch although ${to} ${risk}`, choice.force, (force) => setChoice({ to, force }))}
     ${direct && consent(`Cut off the direct ${direct}: they stay on ${from}`, cutOff, setCutOff)}
     ${differs && consent("Switch although topics in use differ", accepted, setAccepted)}
@@ -101,10 +103,10 @@ function SwitchDialog({ of, status, onClose }) {
   <//>`;
 }
 
-/** @param {Api.Preview} preview @param {string} to */
-function consequences(preview, to) {
+/** @param {Api.Preview} preview @param {string} to @param {Api.Status} status */
+function consequences(preview, to, { fleet }) {
   const figures = {
-    Connections: number(preview.connections),
+    [fleet ? "Connections to this instance" : "Connections"]: number(preview.connections),
     "Groups with lag": number(preview.unread_total),
     "Topics that differ": number(preview.differences_total),
     Transactions: number(preview.open_transactions),

@@ -70,6 +70,29 @@ for (const [words, edit] of LEFT) {
   });
 }
 
+test("an open report with lost records keeps the first line from being green, and can be exported and closed", async () => {
+  const figures = { lost_records: 476, missing_records: 0, late_records: 0, discarded_records: 0, uncertain_partitions: 0 };
+  const report = { id: 3, at_ms: Date.now(), from: "primary", to: "secondary", needs_attention: true, ...figures };
+  const session = await api(ADDRESS, "session");
+  await page.route("**/v1/session", (route) => route.fulfill({ json: { ...session, commands: true } }));
+  await page.route(/\/main\/failovers\/3/, (route) => route.fulfill({ json: {} }));
+  await given(failover, ({ chain, log }) => {
+    Object.assign(log.standbys[0], { reachable: true, ready: true });
+    Object.assign(chain, { failover_reports: [report] });
+  });
+  await shows(page.locator(".aftermath.warn"), "Failover report 3 is open");
+  assert.doesNotMatch(await page.locator("main").innerText(), /Nothing is left|No problems/);
+
+  await control(page, "Failover report 3 of main: at least 476 records lost with primary").click();
+  const [download] = await Promise.all([page.waitForEvent("download"), control(page, "Export as CSV").click()]);
+  await audit(page);
+  await control(page, "Close…").click();
+  await page.getByLabel("Reason").fill("resent");
+  const [request] = await Promise.all([page.waitForRequest("**/3/close"), control(page, "Close report").click()]);
+
+  assert.deepEqual([download.suggestedFilename(), request.postDataJSON()], ["failover-3.csv", { reason: "resent" }]);
+});
+
 test("there is no such line before a failover, or if the new cluster is lost too", async () => {
   await given();
   assert.equal(await page.locator(".aftermath").count(), 0);
@@ -158,6 +181,7 @@ test("the button begins a rehearsal, and the card shows its steps", async () => 
   });
   await page.setViewportSize(DESKTOP);
   await given();
+  await control(page, "Details").click();
   const card = page.getByRole("region", { name: "Rehearsal of a failover to secondary" });
   await shows(card, "No result is known.");
 

@@ -1,11 +1,11 @@
-//! The lists of topics, groups, clients, time lines, users, ACLs and audit entries, and `GET /v1/session`.
+//! The lists of topics, groups, clients, rates, time lines, users, ACLs and audit entries, and `GET /v1/session`.
 
 use super::{Api, access::Caller, answer::failure};
 use crate::{
     console::{
         acls, audit, clients, groups,
         query::{Accepted, Query, SEARCHED, Source},
-        timelines, topics, users,
+        rates, timelines, topics, users,
     },
     tasks::spawn_blocking,
 };
@@ -38,14 +38,13 @@ pub(super) struct Session {
 }
 
 pub(super) fn routes() -> Router<Api> {
-    let topics: List<topics::Page> =
-        |api, sources, query| topics::list(sources, &api.console.rates, query, api.console.clock.now());
     let groups: List<groups::Page> = |api, sources, query| groups::list(sources, &api.console.lags, query);
     let users: List<users::Page> = |api, sources, query| {
         users::list(api.access.users().as_ref().map(|known| &known.admins), sources, query)
     };
     Router::new()
-        .route("/v1/topics", route(&topics::ACCEPTED, topics))
+        .route("/v1/topics", get(list_topics))
+        .route("/v1/rates", get(list_rates))
         .route("/v1/groups", route(&groups::ACCEPTED, groups))
         .route("/v1/clients", get(list_clients))
         .route(
@@ -62,9 +61,32 @@ fn route<T: Serialize + 'static>(accepted: &'static Accepted, list: List<T>) -> 
     get(move |State(api): State<Api>, uri: Uri| answer(api, uri, accepted, list))
 }
 
+/// Whether a request names the whole fleet. For an invalid one nobody is asked.
+fn scope(uri: &Uri, accepted: &Accepted) -> Option<bool> {
+    Query::parse(uri.query().unwrap_or_default(), accepted).map_or(Some(false), |query| query.of_fleet)
+}
+
+async fn list_topics(State(api): State<Api>, uri: Uri) -> Response {
+    let of_fleet = scope(&uri, &topics::ACCEPTED);
+    let others = api.handle.list_of_others(crate::handle::lists::List::Clients, of_fleet).await;
+    answer(api, uri, &topics::ACCEPTED, move |api, sources, query| {
+        topics::list(sources, &api.console.rates, query, &others, api.console.clock.now())
+    })
+    .await
+}
+
+async fn list_rates(State(api): State<Api>, uri: Uri) -> Response {
+    let of_fleet = scope(&uri, &rates::ACCEPTED).unwrap_or(true);
+    let others = api.handle.list_of_others(crate::handle::lists::List::Rates, Some(of_fleet)).await;
+    answer(api, uri, &rates::ACCEPTED, move |api, _, query| {
+        let clock = api.console.clock;
+        rates::list(&api.metrics, query, &others, clock.unix_ms_at(clock.now()))
+    })
+    .await
+}
+
 async fn list_clients(State(api): State<Api>, uri: Uri) -> Response {
-    let of_fleet = Query::parse(uri.query().unwrap_or_default(), &clients::ACCEPTED)
-        .map_or(Some(false), |query| query.of_fleet);
+    let of_fleet = scope(&uri, &clients::ACCEPTED);
     let others = api.handle.list_of_others(crate::handle::lists::List::Clients, of_fleet).await;
     let (chains, now) =
         (api.handle.ask(crate::handle::Request::Served).await.unwrap_or_default(), api.console.clock.now());
@@ -80,8 +102,7 @@ async fn list_clients(State(api): State<Api>, uri: Uri) -> Response {
 }
 
 async fn list_audit(State(api): State<Api>, uri: Uri) -> Response {
-    let of_fleet = Query::parse(uri.query().unwrap_or_default(), &audit::ACCEPTED)
-        .map_or(Some(false), |query| query.of_fleet);
+    let of_fleet = scope(&uri, &audit::ACCEPTED);
     let others = api.handle.list_of_others(crate::handle::lists::List::Audit, of_fleet).await;
     answer(api, uri, &audit::ACCEPTED, move |api, _, query| {
         audit::list(&api.access.audit().recent, query, &others)

@@ -1,4 +1,4 @@
-//! The list of groups with their lag: polled end offsets, less the commits that passed through this instance.
+//! The list of groups with their lag: polled end offsets, less the commits that passed through Pointsman.
 
 use super::{
     lag_history::{LagHistory, Point},
@@ -7,7 +7,7 @@ use super::{
 use pointsman_core::{
     groups::GroupPosition,
     limits::{LIST_NAMES, LIST_POSITIONS},
-    log::Log,
+    log::{Log, Span},
     rules::Side,
     snapshot::{Chain, Snapshot, VirtualCluster},
 };
@@ -47,7 +47,7 @@ struct Shown {
     topics: Vec<Arc<str>>,
     topics_total: usize,
     positions_total: usize,
-    /// Only with the parameter `group`; the 2000 with most lag, in offsets of each cluster.
+    /// Only with the parameter `group`; the 2000 with most lag.
     positions: Vec<Position>,
     /// Only with the parameter `group`: a sample every 15 s of the last hour, the oldest first.
     history: Vec<Point>,
@@ -71,10 +71,19 @@ struct Position {
     partition: i32,
     cluster: Arc<str>,
     serving: bool,
+    /// As clients see it.
     offset: i64,
+    /// As clients see it. Offsets have gaps, so this can be more than `offset` and `lag` together.
     end: Option<i64>,
     lag: Option<u64>,
+    /// What the cluster itself calls `offset`.
+    cluster_offset: i64,
+    /// What the cluster itself calls `end`.
+    cluster_end: Option<i64>,
 }
+
+/// The spans that one cluster has of a partition's log. Without any, clients see that cluster's own offsets.
+struct Spans<'a>(Vec<&'a Span>);
 
 /// Name, virtual cluster and figures.
 type Row<'a> = (String, &'a str, Group);
@@ -166,9 +175,12 @@ impl Group {
         let end = ends.end(topic, *partition);
         // Nobody can read what retention has deleted. A commit may be newer than the last poll.
         let next = ends.start(topic, *partition).unwrap_or(0).max(*offset);
-        let lag = end.map(|end| u64::try_from(end - next).unwrap_or(0));
         let term = chain.serving(Side::Consume).or(chain.last.as_ref());
         let serving = term.is_some_and(|term| term.cluster.name == *cluster);
+        let spans = Spans::of(chain, position);
+        // A former cluster may have records behind its last span.
+        let unread = |end: i64| if serving { spans.records(next, end) } else { end - next };
+        let lag = end.map(|end| u64::try_from(unread(end)).unwrap_or(0));
         self.topics.insert(topic.clone());
         let log = chain.one_log.as_ref().and_then(|one_log| one_log.logs.get(topic, *partition));
         if serving {
@@ -181,8 +193,45 @@ impl Group {
         }
         if detailed {
             let GroupPosition { topic, partition, cluster, offset } = position.clone();
-            self.positions.push(Position { topic, partition, cluster, offset, serving, end, lag });
+            self.positions.push(Position {
+                topic,
+                partition,
+                cluster,
+                serving,
+                offset: spans.number(offset),
+                end: end.map(|end| spans.number(end)),
+                lag,
+                cluster_offset: offset,
+                cluster_end: end,
+            });
         }
+    }
+}
+
+impl<'a> Spans<'a> {
+    fn of(chain: &'a Chain, GroupPosition { topic, partition, cluster, .. }: &GroupPosition) -> Self {
+        let log = chain.logs().and_then(|logs| logs.logs.get(topic, *partition).zip(logs.named(cluster)));
+        let spans =
+            log.into_iter().flat_map(|(log, id)| log.spans().iter().filter(move |span| span.cluster == id));
+        Self(spans.collect())
+    }
+
+    /// The span in which a reader at an offset of the cluster goes on, and the later ones.
+    fn ahead(&self, offset: i64) -> &[&'a Span] {
+        let begun = self.0.iter().rposition(|span| span.real <= offset);
+        let is_finished = |index: usize| self.0[index].end <= offset && index + 1 < self.0.len();
+        &self.0[begun.map_or(0, |index| index + usize::from(is_finished(index)))..]
+    }
+
+    /// What clients call an offset of the cluster.
+    fn number(&self, offset: i64) -> i64 {
+        self.ahead(offset).first().map_or(offset, |span| span.number(offset))
+    }
+
+    /// The records between two offsets of the cluster, without those that no client gets.
+    fn records(&self, from: i64, end: i64) -> i64 {
+        let within = |span: &&Span| (span.end.min(end) - span.real.max(from)).max(0);
+        if self.0.is_empty() { end - from } else { self.ahead(from).iter().map(within).sum() }
     }
 }
 
@@ -224,6 +273,29 @@ mod tests {
             group.add(&chain, &position, false);
         }
         (group.lag, group.unread_elsewhere)
+    }
+
+    #[test]
+    fn positions_have_the_offsets_of_clients_and_lag_has_no_gap() {
+        let mut logs = crate::example::one_log();
+        // The cluster's offsets 40 to 59 are in no span.
+        logs.logs.set("orders".into(), ["0:1:0:40;3000000:1:60:".parse().unwrap()].into());
+        let term = logs.term(logs.clusters.home).unwrap().clone();
+        let (clusters, one_log) = (vec![term.cluster.clone()], Some(Arc::new(logs)));
+        let chain = Chain { clusters, active: Some(term), one_log, ..Chain::default() };
+
+        let found = [30, 40, 90].map(|offset| {
+            let (mut group, topic, cluster) = (Group::default(), "orders".into(), "secondary".into());
+            group.add(&chain, &GroupPosition { topic, partition: 0, cluster, offset }, true);
+            let shown = &group.positions[0];
+            assert_eq!(
+                (shown.end, shown.cluster_offset, shown.cluster_end),
+                (Some(3_000_040), offset, Some(100))
+            );
+            (shown.offset, group.lag)
+        });
+
+        assert_eq!(found, [(30, Some(50)), (3_000_000, Some(40)), (3_000_030, Some(10))]);
     }
 
     #[test]

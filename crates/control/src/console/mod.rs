@@ -12,6 +12,7 @@ pub(crate) mod members;
 pub(crate) mod partitions;
 pub(crate) mod query;
 mod ranges;
+pub(crate) mod rates;
 mod recorder;
 pub(crate) mod rows;
 pub(crate) mod timelines;

@@ -1,9 +1,10 @@
 //! The list of topics: where each one is, how fast it grows, and how many clients use it.
 
 use super::{
-    clients::{Identity, identity},
+    clients::{Connected, Identity, identity},
     query::{Accepted, Query, Source, passes},
 };
+use crate::handle::lists::Others;
 use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets, topology::Topic},
@@ -19,8 +20,10 @@ use std::{
     time::Duration,
 };
 
-pub(crate) const ACCEPTED: Accepted =
-    Accepted { parameters: &["search", "topic", "sort"], orders: &["name", "clients", "rate", "records"] };
+pub(crate) const ACCEPTED: Accepted = Accepted {
+    parameters: &["search", "topic", "sort", "scope"],
+    orders: &["name", "clients", "rate", "records"],
+};
 
 /// The least and the longest time over which a rate is measured.
 const RATE_SPAN: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(120));
@@ -32,6 +35,9 @@ pub(crate) struct Page {
     /// Rows on all pages.
     total: usize,
     topics: Vec<Shown>,
+    /// The instances of the fleet whose clients are missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// A topic as clients see it.
@@ -95,8 +101,9 @@ struct Row<'a> {
     rank: f64,
 }
 
-pub(crate) fn list(sources: &[Source<'_>], rates: &Rates, query: &Query, now: Now) -> Page {
-    let users: Vec<Users> = sources.iter().map(users).collect();
+pub(crate) fn list(sources: &[Source<'_>], rates: &Rates, query: &Query, others: &Others, now: Now) -> Page {
+    let (lists, warnings) = others.lists::<Connected>();
+    let users: Vec<Users> = sources.iter().map(|source| users(source, &lists)).collect();
     let mut places = Vec::new();
     for (&source, users) in sources.iter().zip(&users) {
         for (index, chain) in source.0.chains.iter().enumerate() {
@@ -107,16 +114,21 @@ pub(crate) fn list(sources: &[Source<'_>], rates: &Rates, query: &Query, now: No
     }
     let rows: Vec<Row<'_>> = places.iter().flat_map(|place| place.rows(query)).collect();
     let order = |a: &Row<'_>, b: &Row<'_>| b.rank.total_cmp(&a.rank).then_with(|| a.key().cmp(&b.key()));
-    Page { total: rows.len(), topics: query.page(rows, order, Row::show) }
+    Page { total: rows.len(), topics: query.page(rows, order, Row::show), warnings }
 }
 
-fn users((_, metrics): &Source<'_>) -> Users {
+fn users((of, metrics): &Source<'_>, others: &[(Arc<str>, Connected)]) -> Users {
     let mut users = Users::new();
     metrics.open.visit(&mut |activity| {
         for (topic, used) in &activity.topics {
             users.entry(topic.clone()).or_default().entry(identity(activity)).or_default().add(*used);
         }
     });
+    for (identity, client) in others.iter().filter_map(|(_, list)| list.get(&of.name)).flatten() {
+        for (topic, used) in &client.topics {
+            users.entry(topic.clone()).or_default().entry(identity.clone()).or_default().add(*used);
+        }
+    }
     users
 }
 

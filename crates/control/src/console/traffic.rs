@@ -3,7 +3,10 @@
 use pointsman_core::{
     Now,
     limits::TRAFFIC_SAMPLES,
-    observe::metrics::{ApiMetrics, VirtualClusterMetrics},
+    observe::{
+        metrics::{ApiMetrics, VirtualClusterMetrics},
+        totals::Totals,
+    },
 };
 use pointsman_wire::ApiKey;
 use std::{
@@ -26,21 +29,10 @@ pub(crate) struct Traffic(Mutex<HashMap<Arc<str>, VecDeque<Sample>>>);
 
 impl Traffic {
     pub(crate) fn sample(&self, name: &Arc<str>, metrics: &VirtualClusterMetrics, now: Now) {
-        let apis = [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::SHARE_FETCH]
-            .map(|key| &metrics.apis[usize::from(key.0.unsigned_abs())]);
-        let answered = |api: &ApiMetrics| {
-            api.latency.values().0.iter().sum::<u64>().saturating_sub(api.local_errors.value())
-        };
-        let [produces, fetches, shares] = apis.map(answered);
-        let errors = apis.iter().map(|api| api.local_errors.value()).sum();
-        let sample = [
-            millis(now),
-            produces,
-            fetches + shares,
-            errors,
-            metrics.bytes_in.value(),
-            metrics.bytes_out.value(),
-        ];
+        let [produces, fetches, refused] = records_requests(metrics);
+        let sample =
+            [millis(now), produces, fetches, refused, metrics.bytes_in.value(), metrics.bytes_out.value()];
+        metrics.totals.offer(now, || totals(metrics, now));
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let samples = all.entry(name.clone()).or_default();
         // A refusal is counted before its answer leaves. Totals must not fall meanwhile.
@@ -58,6 +50,36 @@ impl Traffic {
             samples.range(samples.partition_point(|s| s[0] < from_ms)..).copied().collect()
         };
         all.get(name).map(since).unwrap_or_default()
+    }
+}
+
+fn api(metrics: &VirtualClusterMetrics, key: ApiKey) -> &ApiMetrics {
+    &metrics.apis[usize::from(key.0.unsigned_abs())]
+}
+
+/// Produce requests answered, Fetch requests answered, and those of both that Pointsman refused.
+fn records_requests(metrics: &VirtualClusterMetrics) -> [u64; 3] {
+    let apis = [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::SHARE_FETCH].map(|key| api(metrics, key));
+    let answered = |api: &ApiMetrics| {
+        api.latency.values().0.iter().sum::<u64>().saturating_sub(api.local_errors.value())
+    };
+    let [produces, fetches, shares] = apis.map(answered);
+    [produces, fetches + shares, apis.iter().map(|api| api.local_errors.value()).sum()]
+}
+
+fn totals(metrics: &VirtualClusterMetrics, at: Now) -> Totals {
+    let [produces, fetches, refused] = records_requests(metrics);
+    Totals {
+        at,
+        produces,
+        fetches,
+        refused,
+        bytes_in: metrics.bytes_in.value(),
+        bytes_out: metrics.bytes_out.value(),
+        requests: metrics.apis.iter().map(|api| api.requests.value()).sum(),
+        errors: metrics.apis.iter().map(|api| api.local_errors.value()).sum(),
+        accepted: metrics.accepted.value(),
+        produce_latency: api(metrics, ApiKey::PRODUCE).latency.values().0.to_vec(),
     }
 }
 

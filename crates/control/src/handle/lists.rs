@@ -15,6 +15,7 @@ pub(crate) enum List {
     /// The sources of its usage.
     Sources,
     Audit,
+    Rates,
 }
 
 /// The last answers for each list, and until when they are used. A caller that polls must not fill etcd.
@@ -32,11 +33,11 @@ pub(crate) struct Others {
 }
 
 impl List {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Clients, Self::Connections, Self::Advice, Self::Sources, Self::Audit];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Clients, Self::Connections, Self::Advice, Self::Sources, Self::Audit, Self::Rates];
 
     pub(crate) fn word(self) -> &'static str {
-        ["/clients", "/connections", "/advice", "/sources", "/audit"][self as usize]
+        ["/clients", "/connections", "/advice", "/sources", "/audit", "/rates"][self as usize]
     }
 }
 

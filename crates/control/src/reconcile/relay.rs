@@ -81,6 +81,11 @@ impl Relay {
         self.left.retain(|name, _| !new.instances.contains_key(name));
     }
 
+    /// The instances that have left lately, or lost their lease.
+    pub(super) fn left(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.left.keys()
+    }
+
     /// The commands for this instance's report.
     pub(super) fn commands(&self) -> impl Iterator<Item = (Arc<str>, Forwarded)> {
         self.open.iter().filter_map(|(id, (relayed, question))| {
@@ -114,7 +119,8 @@ impl Relay {
                     answer.cloned().or_else(|| relayed.wait(leader, now).err().map(Err))
                 }
                 Question::Usage(answers, _) => {
-                    let has_ended = relayed.is_overdue(now) || answers.values().all(Parts::is_complete);
+                    let mut awaited = answers.iter().filter(|(name, _)| !self.left.contains_key(*name));
+                    let has_ended = relayed.is_overdue(now) || awaited.all(|(_, parts)| parts.is_complete());
                     has_ended.then_some(Err(Refusal::NoAnswer))
                 }
                 Question::RollCall { number, caller, silent, .. } => {
@@ -189,6 +195,19 @@ mod tests {
                 if election < 9 { Now::ZERO } else { FLEET_COMMAND_WAIT },
             );
         }
+        assert_eq!(answers.try_recv().unwrap(), [("a".into(), Some("rows".into())), ("b".into(), None)]);
+    }
+
+    #[test]
+    fn a_usage_query_does_not_wait_for_an_instance_that_has_lost_its_lease() {
+        let (mut relay, (reply, mut answers)) = (Relay::default(), channel());
+        let id = relay.ask(usage(reply), true, Now::ZERO).unwrap();
+        relay.add_part(&id, "a", (0, 1), "rows".into());
+        relay.left.insert("b".into(), REMEMBERED);
+
+        let leader = Addressee { election: Some(1), is_recent: true, is_self: false };
+        relay.advance(&View::default(), leader, Now::ZERO);
+
         assert_eq!(answers.try_recv().unwrap(), [("a".into(), Some("rows".into())), ("b".into(), None)]);
     }
 

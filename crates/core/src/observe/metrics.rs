@@ -6,6 +6,7 @@ use crate::{
         clients::{Clients, OpenConnections},
         closed::ClosedList,
         switch_marks::SwitchMarks,
+        totals::RecentTotals,
     },
     traffic::Traffic,
 };
@@ -198,6 +199,8 @@ pub struct VirtualClusterMetrics {
     pub closed: [Counter; CloseReason::ALL.len()],
     /// The latest closed and refused connections.
     pub closed_list: ClosedList,
+    /// Readings of these counters in the last minutes. Only the control plane uses them.
+    pub totals: RecentTotals,
 }
 
 impl Default for VirtualClusterMetrics {
@@ -230,6 +233,7 @@ impl Default for VirtualClusterMetrics {
             switch_marks: SwitchMarks::default(),
             closed: array::from_fn(|_| Counter::default()),
             closed_list: ClosedList::default(),
+            totals: RecentTotals::default(),
         }
     }
 }

@@ -11,3 +11,4 @@ pub mod replication;
 pub mod signal;
 pub mod status;
 pub mod switch_marks;
+pub mod totals;

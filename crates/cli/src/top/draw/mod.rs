@@ -8,7 +8,7 @@ mod tests;
 
 use super::{
     keys::{HINTS, Ui},
-    model::{Answer, Model},
+    model::{Answer, Counted, Model},
 };
 use crate::{
     screen::{
@@ -107,7 +107,9 @@ fn title(model: &Model, live: &Model, theme: Theme, area: Rect, buffer: &mut Buf
             (vec![format!("‖ paused {}", since(model.now_ms))], theme.warning())
         }
         Answer::Awaited => (vec!["◌ asking".into()], theme.warning()),
-        Answer::Good => (alive(model), theme.good()),
+        Answer::Good => {
+            partial(model).map_or_else(|| (alive(model), theme.good()), |words| (words, theme.warning()))
+        }
         Answer::Missing { since_ms, .. } => {
             let ago = since(*since_ms);
             (
@@ -125,7 +127,22 @@ fn title(model: &Model, live: &Model, theme: Theme, area: Rect, buffer: &mut Buf
 fn alive(model: &Model) -> Vec<String> {
     let generation = number(&model.status["generation"]);
     let up = duration(model.status["uptime_s"].as_f64().unwrap_or(0.0));
-    vec![format!("● generation {generation}, up {up}"), format!("● up {up}"), "●".into()]
+    let fleet = match model.counted {
+        Counted::Fleet { instances: 1, .. } => "1 instance, ".into(),
+        Counted::Fleet { instances, .. } => format!("{instances} instances, "),
+        Counted::Alone | Counted::Instance => String::new(),
+    };
+    vec![format!("● {fleet}generation {generation}, up {up}"), format!("● {fleet}up {up}"), "●".into()]
+}
+
+/// Says that the traffic is not that of the whole fleet, the longest words first.
+fn partial(model: &Model) -> Option<Vec<String>> {
+    let share = match model.counted {
+        Counted::Alone | Counted::Fleet { missing: 0, .. } => return None,
+        Counted::Instance => "this instance only".into(),
+        Counted::Fleet { instances, missing } => format!("{instances} of {} instances", instances + missing),
+    };
+    Some(vec![format!("! traffic of {share}"), format!("! {share}"), "! partial".into()])
 }
 
 fn nothing_yet(model: &Model, theme: Theme, area: Rect, buffer: &mut Buffer) {

@@ -6,7 +6,7 @@ import { count, duration, number, short } from "../format.js";
 import { ownerColumn, pagedTable, useList, whyEmpty } from "../list.js";
 import { Members } from "../members.js";
 import { ResetCommand } from "../reset.js";
-import { badge, card, empty, facts, heading, html, link, loaded, name, some, table } from "../ui.js";
+import { badge, card, empty, facts, heading, html, link, loaded, name, some, table, twoLines } from "../ui.js";
 import { useState } from "../vendor/hooks.js";
 import { ClientList } from "./clients.js";
 
@@ -38,7 +38,7 @@ export const groupTable = (groups, page) =>
       ["Lag", (g) => number(g.lag), "figure"],
       ["Unread on other clusters", (g) => (g.unread_elsewhere ? badge("warn", number(g.unread_elsewhere)) : "0"), "figure"],
     ],
-    whyEmpty(page, "No group has committed an offset through this instance."),
+    whyEmpty(page, "No group has committed an offset through Pointsman."),
   );
 
 /** @param {import("../ui.js").Page} page */
@@ -47,7 +47,7 @@ export function Groups(page) {
   /** @type {import("../api.js").Loaded<Api.Groups>} */
   const answer = useApi(withQuery("groups", list.query), { version: page.status.generation });
   const body = loaded(answer, (data) => [groupTable(data.groups, page), list.pager(data.total)]);
-  return html`${heading("Groups", "Lag in records, by the commits that passed through this instance")}
+  return html`${heading("Groups", "Lag in records, by the commits that passed through Pointsman")}
     ${card(answer.data ? count(answer.data.total, "group") : "Groups", body, list.controls)}`;
 }
 
@@ -79,6 +79,10 @@ function lag(group) {
   return [facts(figures, "stats"), card("Lag over time", times.length > 1 ? plot : empty("The first samples come within 30 s."))];
 }
 
+/** An offset as clients see it, and below it the cluster's own, if that differs.
+ * @param {number | null} seen @param {number | null} own @param {string} cluster */
+const offset = (seen, own, cluster) => twoLines(number(seen), own !== seen && `${number(own)} on ${cluster}`);
+
 /** @param {Api.Group} group */
 function positions(group) {
   const rows = pagedTable(
@@ -87,8 +91,8 @@ function positions(group) {
       ["Topic", (p) => link("topic", group.virtual_cluster, p.topic)],
       ["Partition", (p) => p.partition],
       ["Cluster", (p) => badge(p.serving ? "good" : "plain", p.serving ? `${p.cluster}, serving` : p.cluster)],
-      ["Position", (p) => number(p.offset), "figure"],
-      ["End offset", (p) => number(p.end), "figure"],
+      ["Position", (p) => offset(p.offset, p.cluster_offset, p.cluster), "figure"],
+      ["End offset", (p) => offset(p.end, p.cluster_end, p.cluster), "figure"],
       ["Unread", (p) => number(p.lag), "figure"],
     ],
   );

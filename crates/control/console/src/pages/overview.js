@@ -3,21 +3,22 @@
 import { aftermath } from "../aftermath.js";
 import { useApi } from "../api.js";
 import { brokerTone, chainCard, chainsOf, serving, slots } from "../chain.js";
-import { BYTES, Chart, REQUESTS } from "../chart.js";
 import { directCard, directSummary } from "../direct.js";
 import { count, duration } from "../format.js";
 import { problems } from "../problems.js";
+import { trafficCard, useRates } from "../rates.js";
 import { readinessCard } from "../readiness.js";
 import { badge, card, heading, html, notice, table, twoLines, when } from "../ui.js";
 
 /** @param {import("../ui.js").Page} page */
 export function Overview(page) {
-  const { status, live } = page;
+  const { status } = page;
+  const rates = useRates(status);
   const chains = status.virtual_clusters.flatMap(chainsOf);
   const served = chains.map((of) => `${of.label} is served by ${serving(of).join(" and ") || "no cluster"}`);
   /** @type {import("../api.js").Loaded<Api.Breakers>} */
   const { data } = useApi("breakers");
-  const found = problems(status, data?.breakers ?? []).map(([tone, text, link]) =>
+  const found = problems(status, data?.breakers ?? [], rates).map(([tone, text, link]) =>
     notice(tone, link ? html`<a href=${link}>${text}</a>` : text),
   );
   const failovers = chains.map((of) => aftermath(of, status)).filter((line) => line !== null);
@@ -25,23 +26,14 @@ export function Overview(page) {
     ([tone, served, left]) => html`<div class="notice aftermath ${tone}"><strong>${served}</strong> ${left}</div>`,
   );
   /** @param {import("../chain.js").NamedChain} of */
-  const cards = (of) => [chainCard(of, page), directSummary(of.chain.direct) && directCard(of, 3)];
+  const cards = (of) => [chainCard(of, page, rates), directSummary(of.chain.direct) && directCard(of, 3)];
   return html`
     ${heading("Overview", chains.length > 3 ? count(chains.length, "chain") : served.join(" · "))}
     ${lines}
     <div class="problems" role="status">${found.length || failovers.some(([tone]) => tone === "warn") ? found : notice("good", "No problems found")}</div>
-    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map(cards), readinessCard(owner, status), traffic(owner, live)])}
+    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map(cards), readinessCard(owner, status), trafficCard(owner, page, rates)])}
     <div class="columns">${status.clusters.map(cluster)}</div>
     <div class="columns">${status.virtual_clusters.map((owner) => card(`Slots of ${owner.name}`, slots(owner)))}</div>`;
-}
-
-/** @param {Api.VirtualCluster} owner @param {import("../live.js").Live} live */
-function traffic(owner, live) {
-  const charts = (owner.mode === "kafka" ? [REQUESTS, BYTES] : [BYTES]).map(
-    (measure) =>
-      html`<${Chart} key=${measure.unit} measure=${measure} samples=${live.traffic.get(owner.name) ?? []} origin=${live.origin} />`,
-  );
-  return card(`Traffic of ${owner.name}`, html`<div class="body columns">${charts}</div>`);
 }
 
 /** @param {Api.Cluster} cluster */

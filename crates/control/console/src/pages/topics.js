@@ -3,7 +3,7 @@
 import { useApi, withQuery } from "../api.js";
 import { useDialog } from "../form.js";
 import { count, number, short } from "../format.js";
-import { ownerColumn, useList, usePages, whyEmpty } from "../list.js";
+import { missing, ownerColumn, useList, usePages, whyEmpty } from "../list.js";
 import { migrate } from "../migrate.js";
 import { Partitions } from "../partitions.js";
 import { badge, card, command, empty, facts, heading, href, html, link, loaded, name, table } from "../ui.js";
@@ -43,6 +43,7 @@ export function Topics(page) {
     ["Consumers", (t) => number(t.consumers), "figure"],
   ];
   const body = loaded(answer, (data) => [
+    missing(data),
     table(data.topics, columns, whyEmpty(page, "No topic is known.")),
     list.pager(data.total),
   ]);

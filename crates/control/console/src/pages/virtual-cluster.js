@@ -2,14 +2,17 @@
 
 import { chainCard, chainsOf, history, slots, unread } from "../chain.js";
 import { count, number } from "../format.js";
+import { useRates } from "../rates.js";
 import { readinessCard } from "../readiness.js";
 import { RehearsalCard } from "../rehearsal.js";
 import { copyCard } from "../replication.js";
+import { ReportsCard } from "../reports.js";
 import { difference } from "../switch.js";
 import { card, facts, heading, href, html, link, table } from "../ui.js";
 
 /** @param {import("../ui.js").Page} page */
 export function VirtualCluster(page) {
+  const rates = useRates(page.status);
   const owner = page.status.virtual_clusters.find((v) => v.name === page.params.virtual_cluster);
   if (!owner) return heading("Not found", "There is no virtual cluster of this name.");
   const chains = chainsOf(owner);
@@ -21,7 +24,8 @@ export function VirtualCluster(page) {
   const copies = chains.flatMap((of) => of.chain.one_log?.standbys ?? []);
   return html`
     ${heading(owner.name, `Virtual cluster on ${owner.listen}`)}
-    ${chains.map((of) => chainCard(of, page))}
+    ${chains.map((of) => chainCard(of, page, rates))}
+    ${chains.map((of) => html`<${ReportsCard} key=${of.label} of=${of} session=${page.session} />`)}
     ${readinessCard(owner, page.status)}
     ${copies.map((copy) => copyCard(owner.name, copy))}
     ${copies.map((copy) => html`<${RehearsalCard} key="${owner.name}/${copy.chain}/${copy.cluster}" owner=${owner.name} copy=${copy} page=${page} />`)}

@@ -9,7 +9,7 @@ use super::super::{
 };
 use crate::{
     clock::Clock,
-    handle::UsageAnswers,
+    handle::{UsageAnswers, lists::List, reloads::Order},
     state::changes::{Change, Changes, Section},
 };
 use pointsman_core::{fleet::facts::Fact, limits::FLEET_BATCH, traffic::sharing::Update};
@@ -28,6 +28,8 @@ impl Fleet {
             Fact::Traffic(update) if is_fresh || !update.is_sample() => {
                 self.traffic.received.push((chain.clone(), *update));
             }
+            // The file may have changed since.
+            Fact::UsageAsked(_, parameters, _) if !is_fresh && Order::parse(&parameters).is_some() => {}
             Fact::UsageAsked(id, parameters, now_ms) => self.traffic.asked.push((id, parameters, now_ms)),
             Fact::UsageAnswered(id, instance, place, text) => {
                 self.relay.add_part(&id, &instance, place, text);
@@ -82,7 +84,10 @@ impl Fleet {
         now_ms: u64,
         reply: oneshot::Sender<UsageAnswers>,
     ) {
-        let others = self.member.view().instances.keys().filter(|name| *name != self.member.name());
+        // A lease ends within seconds. Rates must not drop so soon without a word.
+        let left = self.relay.left().filter(|_| *parameters == *List::Rates.word());
+        let others =
+            self.member.view().instances.keys().chain(left).filter(|name| *name != self.member.name());
         let question = Question::Usage(others.map(|name| (name.clone(), Parts::default())).collect(), reply);
         let has_route = !self.is_cut_off() || self.member.lease().is_current();
         let journal = self.journals.values().next().filter(|_| has_route && parameters.len() <= PART);
@@ -98,9 +103,12 @@ impl Fleet {
             let (metrics, name) = (local.around.metrics.clone(), self.member.name().clone());
             let archive = self.migrations.handle.archive.clone();
             let (audit, answer) = (local.around.audit.clone(), local.around.answer);
+            let reloaded =
+                Order::parse(&parameters).map(|order| self.migrations.handle.reloads.answer(order));
             local.around.tasks.spawn_blocking(move || {
-                let text: Vec<char> =
-                    answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()).chars().collect();
+                let text = reloaded
+                    .unwrap_or_else(|| answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()));
+                let text = Vec::from_iter(text.chars());
                 for (index, part) in text.chunks(PART).enumerate() {
                     let place = (index, text.len().div_ceil(PART));
                     journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));

@@ -2,7 +2,7 @@
 
 use crate::{
     access::audit::Audit,
-    console::{clients, rows},
+    console::{clients, rates, rows},
     handle::lists::List,
     metrics::AllMetrics,
     packed::pack,
@@ -24,6 +24,7 @@ pub(in super::super) fn answer_query(
         Some(List::Connections) => pack(&rows::closed(metrics)),
         Some(List::Advice) => pack(&rows::findings(metrics)),
         Some(List::Audit) => pack(&audit.recent.all()),
+        Some(List::Rates) => pack(&rates::measured(metrics)),
         Some(List::Sources) => pack(&archive.map(Archive::sources)),
     };
     packed.ok().filter(|text| text.len() <= FLEET_USAGE).unwrap_or_else(|| "too long".into())
