@@ -124,14 +124,16 @@ fn dump(etcd: &Etcd) -> Result<(Vec<u8>, usize), String> {
             Some((key.strip_suffix("/state")?.to_owned(), serde_json::from_slice::<Value>(value).ok()?))
         })
         .ok_or("etcd has no state")?;
-    let mut text = Vec::new();
+    // Each failover adds a report, up to a limit that an hour does not reach.
+    all.retain(|key, _| !key.starts_with(&format!("{prefix}/reports/")));
+    let (mut text, keys) = (Vec::new(), all.len());
     for chunk in root["chunks"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         text.extend(all.remove(&format!("{prefix}/chunks/{chunk}")).unwrap_or_default());
     }
     for (key, value) in all {
         text.extend([key.as_bytes(), b" ", &value, b"\n"].concat());
     }
-    Ok((text, pairs.len()))
+    Ok((text, keys))
 }
 
 /// The bytes of the first [`HISTORY`] entries of each list of switches.
