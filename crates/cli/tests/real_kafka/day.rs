@@ -24,6 +24,19 @@ fn the_printed_rights_are_enough_for_a_day() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka, etcd, HAProxy and Helm"]
+fn the_charts_recommended_file_runs_as_three_processes_through_a_day() {
+    let args = "--setup chart --clients java --length 25 --patience 180 \
+                --events switch,lose,return,restart,kill-leader";
+    drill_or_skip(
+        "a day with the chart's file",
+        || tools::etcd().and(tools::haproxy()).and(tools::helm()),
+        play,
+        args,
+    );
+}
+
+#[test]
 #[ignore = "needs Apache Kafka"]
 fn resets_and_migrations_with_transactions_give_no_wrong_result() {
     let args = "--setup flat --clients java --transactions java --length 15 --patience 180 \

@@ -4,6 +4,7 @@
 //! events, and what the brokers held.
 
 mod applications;
+mod chart;
 mod cuts;
 pub mod direct;
 mod endurance;

@@ -28,6 +28,7 @@ cargo xtask drill day [options]
                           tokens   secure with short tokens, and a new login every 10 s on both legs; java, librdkafka and franz
                           dealt    fleet whose slots are dealt to the instances
                           clocks   fleet with clocks 5 s ahead and behind
+                          chart    the file that Helm renders for examples/fleet.yaml, with other addresses and paths; without sarama
                           control  one cluster without Pointsman
   --set 'KEY: VALUE'    adds or replaces a key of the virtual cluster; may be repeated
   --seeds N,M           a day for each, default 1. The seed chooses the order of the events
@@ -227,6 +228,11 @@ impl Options {
         {
             return Err("the set-up tokens needs --clients of java, librdkafka and franz".to_owned());
         }
+        if self.setups.iter().any(|setup| setup.is_chart)
+            && (self.libraries.contains(&Sarama) || !self.keys.is_empty())
+        {
+            return Err("the set-up chart takes no --set, and needs --clients without sarama, whose driver has no SCRAM".to_owned());
+        }
         Ok(())
     }
 
@@ -330,6 +336,8 @@ mod tests {
             ("--setup sites+mesh", "sites joins only with"),
             ("--setup sites --events lose,all-lose-etcd,return", "event 2, all-lose-etcd,"),
             ("--setup sites --endurance", "has no cuts"),
+            ("--setup chart", "without sarama"),
+            ("--setup chart+mesh", "expected control"),
             ("--setup tokens", "needs --clients"),
             ("--transactions sarama", "has no transactions"),
             ("--applications flink", "expected static"),

@@ -27,6 +27,8 @@ pub(in crate::drill) struct Setup {
     pub(super) has_wrong_clocks: bool,
     /// Three sites in network namespaces, whose links can be cut.
     pub(super) has_sites: bool,
+    /// The instances run the file of the Helm chart's recommended example. It excludes the other features.
+    pub(super) is_chart: bool,
 }
 
 impl Setup {
@@ -41,6 +43,7 @@ impl Setup {
     pub(in crate::drill) fn chains(&self) -> &'static [&'static [&'static str]] {
         match (self.is_control, self.is_mesh) {
             (true, _) => &[&["a1"]],
+            (false, false) if self.is_chart => &[&["primary", "secondary"]],
             (false, false) => &[&["a1", "a2"]],
             (false, true) if self.is_flat => &[&["a1"], &["b1"]],
             (false, true) => &[&["a1", "a2"], &["b1", "b2"]],
@@ -56,6 +59,10 @@ impl FromStr for Setup {
         for feature in name.split('+') {
             match feature {
                 "control" if feature == name => setup.is_control = true,
+                "chart" if feature == name => {
+                    (setup.is_fleet, setup.has_peers) = (true, true);
+                    (setup.is_secure, setup.is_replicated, setup.is_chart) = (true, true, true);
+                }
                 "plain" => {}
                 "secure" => setup.is_secure = true,
                 "rights" => (setup.is_secure, setup.has_authorizer) = (true, true),
@@ -74,7 +81,7 @@ impl FromStr for Setup {
                 "clocks" => (setup.is_fleet, setup.has_wrong_clocks) = (true, true),
                 _ => {
                     return Err(
-                        "expected control, or any of plain, secure, rights, tokens, mesh, flat, fleet, peers, sites, dealt, clocks, old and copy joined with +",
+                        "expected control, chart, or any of plain, secure, rights, tokens, mesh, flat, fleet, peers, sites, dealt, clocks, old and copy joined with +",
                     );
                 }
             }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::chart::{self, Pod, Rendered};
 use super::journal::{Journal, poll};
 use super::options::{Further, Options};
 use super::recommended::Recommended;
@@ -19,7 +20,7 @@ use crate::drill::copies::Copies;
 use crate::etcd::Etcd;
 use crate::fleet::{self, Balancer, Instance, clocks};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, Release, free_ports};
-use crate::security::{AUTHORIZER, Credentials, Files, Mechanism, Method, grant_rights};
+use crate::security::{AUTHORIZER, Credentials, Files, Mechanism, Method, PASSWORD, grant_rights};
 use crate::sites::{Links, Node, Site};
 use crate::{build, cache, process, tools};
 
@@ -131,7 +132,8 @@ impl<'a> Stage<'a> {
         };
         let chains =
             setup.chains().iter().map(|names| names.iter().map(spawn).collect()).collect::<Result<_, _>>()?;
-        let (ports, instances, etcd) = (free_ports(SLOTS)?, Vec::new(), Vec::new());
+        let slots = if setup.is_chart { chart::SLOTS } else { SLOTS };
+        let (ports, instances, etcd) = (free_ports(slots)?, Vec::new(), Vec::new());
         Ok(Self {
             options,
             setup,
@@ -167,6 +169,9 @@ impl<'a> Stage<'a> {
         }
         if let Some(files) = &self.files {
             cache::write(&files.path("acls.yaml"), ACLS)?;
+        }
+        if let Some(files) = self.files.clone().filter(|_| self.setup.is_chart) {
+            return self.start_pods(&files);
         }
         if self.setup.has_sites {
             self.recommended = Some(Recommended::ask(&self.binary, &self.journal.dir, &self.chains[0])?);
@@ -207,6 +212,26 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
+    /// HAProxy plays the Service, and asks the port of the pods' readiness probe.
+    fn start_pods(&mut self, files: &Files) -> Result<(), String> {
+        for cluster in &self.chains[0] {
+            self.kafka.admin()?.add_user(&cluster.bootstrap(), chart::USER, PASSWORD)?;
+        }
+        let rendered = Rendered::new(&self.chains[0], SCRAM, &self.etcd, files)?;
+        // The name of an instance is its host name and admin port, and here all have one host name.
+        let (dir, ports) = (&self.journal.dir, free_ports(2 + u16::from(INSTANCES))?);
+        let (metrics, peers) = (ports[0], ports[1]);
+        for (number, port) in (0..INSTANCES).zip(&ports[2..]) {
+            let admin = SocketAddr::from((fleet::host(number), *port));
+            let (config, environment) =
+                rendered.for_pod(&Pod { admin, slots: &self.ports, metrics, peers })?;
+            self.instances.push(Instance::start_in(environment, &self.binary, dir, admin, &config)?);
+        }
+        self.wait_serving().and_then(|()| self.wait_complete())?;
+        self.haproxies.push(fleet::haproxy(dir, &self.ports, INSTANCES, metrics)?);
+        Ok(())
+    }
+
     /// Starts the members that are down, and waits until all have a leader.
     pub(super) fn start_etcd(&mut self) -> Result<(), String> {
         for (site, member) in Site::ALL.into_iter().zip(&mut self.etcd) {
@@ -239,7 +264,7 @@ impl<'a> Stage<'a> {
 
     pub(super) fn credentials(&self, library: ClientKind) -> Option<Credentials> {
         // sarama's driver has no SCRAM, and the many Java clients would hash the password for each connection.
-        let is_plain = matches!(library, ClientKind::Sarama | ClientKind::Java);
+        let is_plain = matches!(library, ClientKind::Sarama | ClientKind::Java) && !self.setup.is_chart;
         let password = if is_plain { PLAIN } else { SCRAM };
         self.files.as_ref()?.credentials(if self.setup.has_tokens { TOKEN } else { password })
     }
@@ -467,7 +492,7 @@ impl<'a> Stage<'a> {
 
 /// With passwords, the clusters of a chain want different logins.
 fn method(setup: &Setup, cluster: &str) -> Method {
-    let password = if cluster.ends_with('1') { SCRAM } else { PLAIN };
+    let password = if cluster.ends_with('1') || setup.is_chart { SCRAM } else { PLAIN };
     if setup.has_tokens { TOKEN } else { password }
 }
 
