@@ -353,7 +353,7 @@ impl Topics {
         self.repeats.clear();
     }
 
-    /// The last term that a planned switch has ended with all acknowledged records and commits on its target.
+    /// The last term that a switch or a failover in sync has ended with all acknowledged records and commits on its target.
     pub fn handed_over(&self) -> Option<u32> {
         self.handover.as_ref()?.term
     }

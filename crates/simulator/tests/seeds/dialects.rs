@@ -34,3 +34,8 @@ fn a_migrated_topic_keeps_its_id_when_a_new_copy_on_its_former_chain_takes_over(
 fn a_renumbered_copy_replaces_no_late_value() {
     simulate("--seed 9001384");
 }
+
+#[test]
+fn a_resent_commit_from_before_the_journal_succeeds_after_a_failover_in_sync() {
+    simulate("--seed 9001913");
+}

@@ -141,9 +141,10 @@ impl Chain {
             "the journal is replayed, and {} open transactions go on",
             recovered.continued.len()
         );
+        let has_all = is_required && logs.sync.members.unprotected().next().is_none();
         let topics = Arc::make_mut(&mut logs.topics);
         topics.set_replay(ReplayStage::Accepted, Some(&recovered.replay));
-        if recovered.aborted.is_empty() && !recovered.lacks_commits {
+        if has_all && recovered.aborted.is_empty() {
             topics.note_handover(recovered.replay.term);
         }
         self.record_recovery(cx, &recovered);

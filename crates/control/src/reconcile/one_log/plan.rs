@@ -114,7 +114,8 @@ impl Plan {
             places.any(|places| places.diverged().is_some() && !before.is_live(places.cluster))
         };
         let exists = |topic: &str| exists(topic) || logs.is_migrated(topic) || is_late(topic);
-        known.retain(exists);
+        // The empty name is the handover, which a recovery has noted before this plan.
+        known.retain(|topic| topic.is_empty() || exists(topic));
         let gone =
             logs.logs().iter().map(|(topic, _)| topic).filter(|topic| !exists(topic)).cloned().collect();
         Some(Self { switch, clusters: after, returned, gone, topics: known })

@@ -44,8 +44,6 @@ pub(crate) struct Recovered {
     pub(crate) aborted: Vec<(Arc<str>, String)>,
     /// Those that go on.
     pub(crate) continued: Vec<Arc<str>>,
-    /// The lost cluster has committed transactions that the standby lacks.
-    pub(crate) lacks_commits: bool,
 }
 
 impl Recovery {
@@ -130,8 +128,9 @@ async fn attempt(
     }
     learn_topics(link, &journal).await?;
     let mut aborted = refused.clone();
-    let lacks_commits =
-        link.has_manifests && manifests::complete(link, &mut journal, producers, &mut aborted);
+    if link.has_manifests {
+        manifests::complete(link, &mut journal, producers, &mut aborted);
+    }
     let wanted = transactions::choose(link, &journal, producers, &mut aborted);
     let mut resumed = Box::pin(transactions::register(link, wanted, &mut aborted)).await?;
     let joined = BTreeSet::from_iter(resumed.iter().flat_map(transactions::Resumed::partitions));
@@ -175,7 +174,7 @@ async fn attempt(
     Box::pin(records::write(link, &journal, rests, &replay)).await?;
     Box::pin(transactions::write_owed(link, &journal)).await?;
     Box::pin(transactions::write_pending(link, &resumed, refused)).await?;
-    Ok(Recovered { replay, aborted, continued, lacks_commits })
+    Ok(Recovered { replay, aborted, continued })
 }
 
 /// The partitions with an open transaction that also writes to an unprotected topic. If the lost cluster has committed it, that part comes

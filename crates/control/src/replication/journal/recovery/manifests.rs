@@ -9,13 +9,8 @@ use pointsman_core::log::{
 
 use std::collections::BTreeSet;
 
-/// Describes the transactions that can go on as notes would, and drops what no failover may use. Returns whether a commit is lost.
-pub(super) fn complete(
-    link: &Link,
-    journal: &mut Journal,
-    producers: &Producers,
-    aborted: &mut Aborted,
-) -> bool {
+/// Describes the transactions that can go on as notes would, and drops what no failover may use.
+pub(super) fn complete(link: &Link, journal: &mut Journal, producers: &Producers, aborted: &mut Aborted) {
     journal.tails.retain(|log, tail| is_current(link, log, tail));
     journal.transactions.clear();
     if journal.tails.is_empty() {
@@ -45,5 +40,4 @@ pub(super) fn complete(
         journal.transactions.insert(producer.0, known);
     }
     journal.abort_withheld();
-    !lost.is_empty()
 }
