@@ -323,6 +323,9 @@ impl Day {
     fn note_failover(&mut self, since: Duration) {
         let loss = Some(Loss { until: Duration::MAX, is_final: false });
         self.clusters.reverse();
+        // An instance that has started since the loss serves nobody before now, so its clients notice the restart only then.
+        let restarts = self.incidents.iter_mut().filter(|of| of.event == Event::LoneInstance);
+        restarts.filter(|of| of.time.start >= since).for_each(|of| of.time.end = sys::now());
         self.outage = Some(self.incidents.len());
         self.incidents.push(Incident { loss, ..self.incident(Event::Failover, since) });
         self.note_move(since);
