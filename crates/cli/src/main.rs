@@ -82,7 +82,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Migrate(args) => say(&migrate::run(&args.job, &args.order())?),
         Command::Evacuate(args) => say(&migrate::run(&args.job, &args.order())?),
         Command::Offsets(args) => say(&offsets::run(&args)?),
-        Command::Reload(admin) => say(&reload::run(&admin)?),
+        Command::Reload(args) => say(&reload::run(&args)?),
         Command::Top(admin) => top::run(&admin).map(|()| ExitCode::SUCCESS),
         Command::Traffic(command) => say(&traffic::run(&command)?),
         Command::Users(args) => say(&users::run(&args)?),

@@ -1,7 +1,7 @@
 //! `pointsman reload`: has a running process read its configuration file again.
 
 use crate::{
-    args::AdminArgs,
+    args::ReloadArgs,
     error::Error,
     http::Server,
     status::{list, text},
@@ -9,9 +9,28 @@ use crate::{
 use serde_json::Value;
 
 /// Reloads, and says what has changed or why nothing has.
-pub(crate) fn run(args: &AdminArgs) -> Result<String, Error> {
-    let (code, body) = Server::new(args)?.post("/v1/config/reload", "")?;
-    Ok(outcome(code, &body)?)
+pub(crate) fn run(args: &ReloadArgs) -> Result<String, Error> {
+    let path = if args.all { "/v1/fleet/reload" } else { "/v1/config/reload" };
+    let (code, body) = Server::new(&args.admin)?.post(path, "")?;
+    Ok(if args.all { outcome_of_all(code, &body) } else { outcome(code, &body) }?)
+}
+
+fn outcome_of_all(code: u16, body: &str) -> Result<String, String> {
+    let answer: Value = serde_json::from_str(body).unwrap_or_default();
+    let mut page = String::new();
+    for (instance, reloaded) in answer["instances"].as_object().into_iter().flatten() {
+        let name = if instance.is_empty() { String::new() } else { format!("{instance}: ") };
+        let details = Vec::from_iter(list(&reloaded["details"]).iter().map(text));
+        let lines = if details.is_empty() { &["nothing has changed"][..] } else { &details };
+        page.extend(lines.iter().map(|line| format!("{name}{line}").replace(char::is_control, " ") + "\n"));
+    }
+    match code {
+        200 => Ok(page),
+        404 => {
+            Err("the release of this instance reloads only itself: reload each instance without --all".into())
+        }
+        _ => Err(format!("{}\n{page}", answer["error"].as_str().unwrap_or(body.trim()))),
+    }
 }
 
 fn outcome(code: u16, body: &str) -> Result<String, String> {

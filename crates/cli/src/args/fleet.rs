@@ -1,4 +1,4 @@
-//! The arguments of `fleet`.
+//! The arguments of `fleet` and `reload`.
 
 use super::AdminArgs;
 use clap::{Args, Subcommand};
@@ -20,4 +20,13 @@ pub(crate) enum FleetAction {
     /// When all instances with `peer_listen` have vanished, new ones decide nothing for `failsafe_timeout`, because the former ones may still
     /// serve without etcd. `pointsman status` names them. Make sure that none of them runs: otherwise a switch lets two clusters take writes.
     Forget,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ReloadArgs {
+    /// Also every other instance of the fleet, once this one has applied its file. Each reads its own
+    #[arg(long)]
+    pub(crate) all: bool,
+    #[command(flatten)]
+    pub(crate) admin: AdminArgs,
 }

@@ -2,14 +2,15 @@
 
 use super::{
     Api,
+    access::Caller,
     answer::{failure, reply, shutting_down},
 };
 use crate::{
-    handle::ShuttingDown,
+    handle::{ShuttingDown, reloads::Reloaded},
     reload::{LoadError, NEEDS_RESTART, Outcome},
 };
 use axum::{
-    Json,
+    Extension, Json,
     body::Bytes,
     extract::{State, rejection::BytesRejection},
     http::StatusCode,
@@ -18,6 +19,7 @@ use axum::{
 use pointsman_core::config::ConfigError;
 use schemars::JsonSchema;
 use serde::Serialize;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The configuration is in force.
 #[derive(Serialize, JsonSchema)]
@@ -44,6 +46,15 @@ pub(super) struct Invalid {
     errors: Vec<ConfigError>,
 }
 
+/// The reload of each instance.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct FleetReload {
+    /// Why not every instance has its file in force.
+    error: Option<&'static str>,
+    /// By name. A process without a fleet has the empty one.
+    instances: BTreeMap<Arc<str>, Reloaded>,
+}
+
 pub(super) async fn config(State(api): State<Api>) -> Response {
     Json(api.reloader.in_force()).into_response()
 }
@@ -59,6 +70,29 @@ pub(super) async fn reload(State(api): State<Api>, body: Result<Bytes, BytesReje
         Outcome::Failed(error) => invalid(&error),
         Outcome::ShuttingDown => shutting_down(ShuttingDown),
     };
+    response.extensions_mut().insert(change);
+    response
+}
+
+/// A file that this instance refuses is probably wrong for all, so the others come second.
+pub(super) async fn reload_fleet(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Response {
+    let (outcome, mut change) = api.reloader.reload_for_audit().await;
+    let own = Reloaded::from(outcome);
+    let (mut error, mut instances) =
+        (Some("nothing was applied, and no other instance was asked"), BTreeMap::new());
+    if own.applied {
+        instances = match api.reloader.reload_others(caller.description()).await {
+            Ok(others) => others,
+            Err(ending) => return shutting_down(ending),
+        };
+        let has_failed = instances.values().any(|other| !other.applied);
+        error =
+            has_failed.then_some("some instances have not applied their file: repair that, and reload again");
+    }
+    instances.insert(api.handle.instance.clone().unwrap_or_default(), own);
+    change.error = change.error.or(error.map(String::from));
+    let status = if error.is_some() { StatusCode::CONFLICT } else { StatusCode::OK };
+    let mut response = reply(status, FleetReload { error, instances });
     response.extensions_mut().insert(change);
     response
 }

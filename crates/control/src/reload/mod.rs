@@ -2,6 +2,7 @@
 //!
 //! SIGHUP and `POST /v1/config/reload` start a reload. If it fails, the old configuration stays in force.
 
+mod fleet;
 pub mod in_force;
 
 use crate::{
