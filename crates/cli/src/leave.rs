@@ -40,7 +40,7 @@ const REMEDIES: [(&str, &str, &str); 4] = [
     ("groups", "blocked", "A blocked group: let it read on through Pointsman, or see to its unfit topics."),
 ];
 
-const CLEAN_PLAN: &str = "A clean copy writes each topic again, moves its groups, and deletes the originals. It cannot be cancelled.\n\
+const CLEAN_PLAN: &str = "A clean copy writes each topic again, moves its groups, and deletes the originals.\n\
     Meanwhile the topic is closed for clients and needs twice its disk, and the chain does not fail over.\n\
     Afterwards offsets that applications have stored outside Kafka are wrong.";
 
@@ -59,12 +59,18 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
             return Err(Error::Failed("nothing was changed".into()));
         }
     }
-    let order = json!({
+    let mut order = json!({
         "dry_run": args.dry_run, "clean": args.clean, "accept_loss": args.accept_loss, "topics": args.topic, "groups": args.group,
     });
+    // An earlier release refuses a key that it does not know.
+    if args.cancel {
+        order["cancel"] = true.into();
+    }
     let id = number(&accepted(server.post(&path, &order.to_string())?)?["id"]);
     if args.clean && !args.dry_run && io::stderr().is_terminal() {
-        eprintln!("The copy goes on if you interrupt this command. `pointsman status` shows it.");
+        eprintln!(
+            "The copy goes on if you interrupt this command. `pointsman status` shows it, and `leave --cancel` ends it sooner."
+        );
     }
     let report = await_report(&server, &format!("{path}/{id}"), |report| {
         format!(
@@ -76,6 +82,9 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
     match report["error"].as_str() {
         _ if args.json => say(&format!("{report}\n"))?,
         Some(why) => return Err(why.replace(char::is_control, " ").into()),
+        None if args.cancel => say(
+            "The copy ends with the partitions that it has begun. `pointsman status` shows the topic as closed until then.\n",
+        )?,
         None => say(&page(&report))?,
     };
     Ok(if report["state"] == "ready" { ExitCode::SUCCESS } else { ExitCode::FAILURE })

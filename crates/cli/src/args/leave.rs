@@ -15,6 +15,7 @@ use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
     after_help = "Examples:
   pointsman leave --dry-run
   pointsman leave --clean --topic payments
+  pointsman leave --cancel --topic payments
   pointsman leave --group billing
   pointsman leave finish -c pointsman.yaml"
 )]
@@ -33,10 +34,13 @@ pub(crate) struct LeaveArgs {
     /// Write the topics again without fillers and hidden records, at new offsets. Stop their applications first
     #[arg(long, requires = "topic")]
     pub(crate) clean: bool,
+    /// End the clean copies of the topics sooner. Partitions that are begun are finished, and the others stay unchanged
+    #[arg(long, requires = "topic", conflicts_with_all = ["clean", "dry_run"])]
+    pub(crate) cancel: bool,
     /// Do not ask before a clean copy. It asks only at a terminal
     #[arg(long, requires = "clean")]
     pub(crate) yes: bool,
-    /// Finish a clean copy although the topic has lost records since it began, or give one up after a forced switch
+    /// Finish a clean copy although the topic has lost records since it began, or give up one that cannot go on after a forced switch
     #[arg(long, requires = "clean")]
     pub(crate) accept_loss: bool,
     /// The virtual cluster [default: the only one, or main]

@@ -52,12 +52,16 @@ fn unread(client: &Client, group: &str) -> String {
 }
 
 pub(super) fn assert_clean(world: &World) {
-    for client in [&world.direct[SECONDARY], &world.client] {
+    assert_clean_on(world, SECONDARY);
+}
+
+pub(super) fn assert_clean_on(world: &World, active: usize) {
+    for client in [&world.direct[active], &world.client] {
         assert_eq!(client.read(ORDERS), "a b c d");
         assert_eq!(["before", "amid", "behind"].map(|group| unread(client, group)), ["a b c d", "c d", ""]);
         assert_eq!(client.metadata("amid", ORDERS), "mine");
     }
-    assert_eq!(world.direct[SECONDARY].overrides(ORDERS.0), "");
+    assert_eq!(world.direct[active].overrides(ORDERS.0), "");
 }
 
 #[test]
@@ -283,6 +287,7 @@ fn the_last_step_refuses_while_an_instance_runs_or_a_topic_is_unfit() {
     without_failover(&mut world, SECONDARY);
     world.command(CLEAN).expect("a clean copy");
     world.instances[0].process.kill();
+    world.direct[SECONDARY].commit("pointsman-copy", ORDERS, 0);
     let removed = world.with_file("leave finish --yes").expect("fit topics");
     assert!(removed.contains("secondary: delete group pointsman-copy"), "{removed}");
     assert!(!world.with_file("leave finish --yes").expect("nothing").contains("delete group"));

@@ -4,7 +4,7 @@ use super::{
     client::*,
     fleet::join,
     holds::lose,
-    leave::{CLEAN, add_fillers, assert_clean, disturbed, dry_run},
+    leave::{CLEAN, add_fillers, assert_clean, assert_clean_on, disturbed},
     world::*,
 };
 use pointsman_sandbox::{Action, Injected};
@@ -16,6 +16,7 @@ use std::{fs, slice::from_ref, sync::Arc};
 
 const PRODUCE: i16 = 0;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 
 /// Lets a clean copy fail after its first batch, so that the secondary has records twice.
 fn leave_half_a_copy(world: &mut World) {
@@ -23,12 +24,13 @@ fn leave_half_a_copy(world: &mut World) {
     world.until_ready(PRIMARY);
     let action = Action::Alter(Arc::new(|answer| {
         for topic in answer.structs_mut("Responses").filter(|topic| topic.str("Name") == ORDERS.0) {
-            topic.structs_mut("PartitionResponses").for_each(|partition| partition.set("BaseOffset", 0_i64));
+            let partitions = topic.structs_mut("PartitionResponses");
+            partitions.for_each(|partition| partition.set("ErrorCode", TOPIC_AUTHORIZATION_FAILED));
         }
     }));
     world.clusters[SECONDARY].inject(Injected { api: PRODUCE, broker: None, times: usize::MAX, action });
     world.client = world.connect();
-    assert!(world.command(CLEAN).expect_err("a wrong offset").contains("unfinished"));
+    assert!(world.command(CLEAN).expect_err("a refusal").contains("unfinished"));
     world.clusters[SECONDARY].clear_injected();
     assert_eq!(world.direct[SECONDARY].read(ORDERS).matches('d').count(), 2);
 }
@@ -98,7 +100,7 @@ fn half_a_copy_keeps_the_chain_on_its_cluster() {
 }
 
 #[test]
-fn after_a_forced_switch_half_a_copy_stays_closed_until_the_operator_accepts_it() {
+fn after_a_forced_switch_half_a_copy_is_finished_on_the_other_cluster() {
     let mut world = World::new(2).start();
     leave_half_a_copy(&mut world);
     until_eq(|| world.direct[PRIMARY].read(ORDERS).matches('d').count(), &2);
@@ -106,12 +108,40 @@ fn after_a_forced_switch_half_a_copy_stays_closed_until_the_operator_accepts_it(
 
     world.command("switch --to primary --force").expect("a switch");
 
+    until_open(&world);
+    world.client = world.connect();
+    assert_clean_on(&world, PRIMARY);
+}
+
+#[test]
+fn a_direct_write_amid_a_copy_is_not_deleted_after_a_forced_switch() {
+    let mut world = World::new(2).start();
+    leave_half_a_copy(&mut world);
+    world.direct[SECONDARY].write(ORDERS, "direct");
+    until_eq(|| world.direct[PRIMARY].read(ORDERS).ends_with("direct"), &true);
+    lose(&world, SECONDARY);
+
+    world.command("switch --to primary --force").expect("a switch");
+
+    world.until_logged("a producer has written to partition 0 amid its copy");
     assert_closed(&world);
-    assert!(world.command(CLEAN).expect_err("records twice").contains("forced switch"));
-    assert!(dry_run(&world)["topics"].to_string().contains("forced switch"));
     let report = world.command(&format!("{CLEAN} --accept-loss")).unwrap_or_else(|not_fit| not_fit);
     assert!(report.contains("can have records twice"), "{report}");
-    assert!(world.connect().read(ORDERS).starts_with("a b c d"));
+    let records = world.connect().read(ORDERS);
+    assert!(records.starts_with("a b c d") && records.ends_with("direct"), "{records}");
+}
+
+#[test]
+fn a_cancelled_copy_finishes_the_partition_that_it_has_begun() {
+    let mut world = World::new(2).start();
+    leave_half_a_copy(&mut world);
+
+    world.command("leave --cancel --topic orders").expect("a copy to cancel");
+
+    until_open(&world);
+    assert_clean(&world);
+    let error = world.command("leave --cancel --topic orders").expect_err("no copy");
+    assert!(error.contains("no clean copy to cancel"), "{error}");
 }
 
 #[test]

@@ -70,8 +70,13 @@ async fn begin(
             StatusCode::CONFLICT,
             "this needs replication or one log; without them there is nothing to prepare",
         );
-    } else if jobs.iter().any(|job| job.is_clean_copy && job.report.borrow().state == Outcome::Running) {
-        return failure(StatusCode::CONFLICT, "a clean copy is running: wait until it has ended");
+    }
+    let is_copying = |job: &Job| job.is_clean_copy && job.report.borrow().state == Outcome::Running;
+    if !order.cancel && jobs.iter().any(is_copying) {
+        return failure(
+            StatusCode::CONFLICT,
+            "a clean copy is running: wait until it has ended, or cancel it",
+        );
     }
     let id = jobs.front().map_or(0, |last| last.report.borrow().id + 1).max(Clock::unix_ms());
     let (report, stop) =
@@ -83,7 +88,12 @@ async fn begin(
         is_clean_copy,
         _running: stop.clone().drop_guard(),
     });
-    jobs.truncate(KEPT);
+    // Cancellations must not push out the copy that runs.
+    let mut place = 0;
+    jobs.retain(|job| {
+        place += 1;
+        place <= KEPT || is_copying(job)
+    });
     let mut response = reply(StatusCode::ACCEPTED, &*report.borrow());
     response.extensions_mut().insert(Change { asked: serde_json::json!(order), ..Change::default() });
     api.tasks.spawn(stop.run_until_cancelled_owned(async move {
@@ -117,5 +127,11 @@ async fn report(
 fn parse(body: Result<Bytes, BytesRejection>) -> Result<Order, String> {
     let order: Order = serde_json::from_slice(&body.map_err(|_| "it is too large or incomplete")?)
         .map_err(|error| error.to_string())?;
-    if order.clean && order.topics.is_empty() { Err("clean needs topics".into()) } else { Ok(order) }
+    if (order.clean || order.cancel) && order.topics.is_empty() {
+        Err("clean and cancel need topics".into())
+    } else if order.cancel && (order.clean || order.dry_run || !order.groups.is_empty()) {
+        Err("cancel takes only topics".into())
+    } else {
+        Ok(order)
+    }
 }

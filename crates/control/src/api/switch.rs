@@ -216,7 +216,10 @@ fn bad_reason(reason: Option<&str>) -> Option<Response> {
     let is_bad =
         reason.is_some_and(|reason| reason.len() > MAX_REASON || reason.chars().any(char::is_control));
     is_bad.then(|| {
-        invalid(&format!("expected a reason of one line and at most {MAX_REASON} bytes"), "shorten it")
+        invalid(
+            &format!("expected a reason of one line and at most {MAX_REASON} bytes"),
+            "shorten it, or remove its line breaks and tabs",
+        )
     })
 }
 

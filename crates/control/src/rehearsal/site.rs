@@ -26,12 +26,9 @@ use pointsman_core::{
     limits::{COPY_REQUEST, COPY_TIMEOUT, REHEARSAL_HEARTBEAT, REHEARSAL_SILENCE},
     log::settings::{CLEANUP_POLICY, RETENTION_MS},
     producers::producer_ids::ProducerIds,
-    support::error::{
-        GROUP_ID_NOT_FOUND, INVALID_REPLICATION_FACTOR, POLICY_VIOLATION, TOPIC_ALREADY_EXISTS,
-    },
+    support::error::{INVALID_REPLICATION_FACTOR, POLICY_VIOLATION, TOPIC_ALREADY_EXISTS},
 };
 use pointsman_socket::Dialer;
-use pointsman_wire::{ApiKey, Struct, Value};
 use std::{slice::from_ref, sync::Arc, time::Duration};
 use tokio::{
     sync::OnceCell,
@@ -178,14 +175,7 @@ impl Site {
         for node in brokers.side.nodes() {
             let (_, mut admin) = brokers.admin(node).await?;
             for (group, _) in self.ask(admin.groups()).await? {
-                let request = Struct::new().with("GroupsNames", vec![Value::from(&*group)]);
-                let deleted = async {
-                    match admin.call(ApiKey::DELETE_GROUPS, 0..=2, request).await {
-                        Err(CallError::Code { code: GROUP_ID_NOT_FOUND, .. }) => Ok(()),
-                        answer => answer.map(drop),
-                    }
-                };
-                self.ask(deleted).await?;
+                self.ask(admin.delete_group(&group)).await?;
                 found = Some(group);
             }
         }

@@ -145,7 +145,7 @@ impl Refusal {
             Self::EachSlotAlone => "use `scope: cluster` to switch by command",
             Self::TooManySpans(_) => "wait for the retention of that topic, or delete its oldest records",
             Self::CleanCopy(_) => {
-                "wait for it, or repeat `pointsman leave --clean`; after `force` that topic has records twice, and stays closed"
+                "wait for it, or end it sooner with `pointsman leave --cancel`; after `force` it goes on on the other cluster"
             }
             Self::OlderRelease => "upgrade all instances first",
             Self::StateNotStored => "repair the state file's disk, or etcd; the status has the error",

@@ -51,10 +51,54 @@ pub struct CleanCopy {
     pub instance: Option<Arc<str>>,
     /// A random number of its process.
     pub process: u64,
-    /// The term of the chain. In another one the copy cannot be told from its originals.
+    /// The term of the chain in which it has begun.
     pub term: u32,
     /// Unix time in milliseconds.
     pub since_ms: u64,
+    /// It ends with the partitions that it has begun.
+    pub is_cancelled: bool,
+    /// What all attempts have done.
+    pub progress: Arc<CopyProgress>,
+}
+
+/// How far a clean copy is. Its offsets are those that clients see, so it can go on on another cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct CopyProgress {
+    /// The settings that the topic gets back at the end; `None`: it has had no override.
+    pub restore: BTreeMap<String, Option<String>>,
+    /// The partitions that need the copy.
+    pub partitions: Vec<PartitionProgress>,
+    /// The standbys have each whole copy, so groups may be in it.
+    pub is_replacing: bool,
+    /// The chain has changed its cluster meanwhile. The former one can have batches that the present one lacks.
+    pub has_moved: bool,
+    /// Other records may lie among the copies. Only their own cluster can tell them apart.
+    pub is_mixed: bool,
+}
+
+/// The clean copy of one partition.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct PartitionProgress {
+    /// The partition.
+    pub index: i32,
+    /// The offset behind its originals. It is stored before the first batch.
+    pub originals_end: Option<i64>,
+    /// Its copy, once that is whole.
+    pub whole: Option<WholeCopy>,
+}
+
+/// Where a whole copy lies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct WholeCopy {
+    /// The term in which it was written.
+    pub term: u32,
+    /// Its first offset.
+    pub first: i64,
+    /// The offset behind it.
+    pub end: i64,
 }
 
 /// A command about the holds of a chain.
@@ -65,8 +109,12 @@ pub enum HoldChange {
     Hold(Hold),
     /// Ends it.
     Resume,
-    /// Begins or takes over the clean copy of a topic.
+    /// Begins the clean copy of a topic, or takes it over with the progress that it has.
     BeginCopy(Arc<str>, CleanCopy),
+    /// Replaces its progress, unless another attempt than this one has taken over.
+    AdvanceCopy(Arc<str>, u64, Arc<CopyProgress>),
+    /// Lets it begin no further partition.
+    CancelCopy(Arc<str>),
     /// Ends it, unless another attempt than this one has taken over.
     EndCopy(Arc<str>, u64),
 }
@@ -94,6 +142,8 @@ impl std::fmt::Display for HoldChange {
             Self::Hold(hold) => write!(f, "hold automatic failover for {}", hold.purpose),
             Self::Resume => f.write_str("resume automatic failover"),
             Self::BeginCopy(topic, _) => write!(f, "close topic {topic} for its clean copy"),
+            Self::AdvanceCopy(topic, ..) => write!(f, "store how far the clean copy of topic {topic} is"),
+            Self::CancelCopy(topic) => write!(f, "cancel the clean copy of topic {topic}"),
             Self::EndCopy(topic, _) => write!(f, "open topic {topic} after its clean copy"),
         }
     }

@@ -1,7 +1,4 @@
-//! How far the clean copy of a partition is. It is a committed offset on the cluster, so any instance can go on.
-//!
-//! The step that began last owns a topic's checkpoints, and an earlier one ends. Otherwise two instances could each make a copy, and one
-//! would delete the originals that the other still reads.
+//! The checkpoints of clean copies that a release without jobs has left unfinished. Each is a committed offset on the cluster.
 
 use super::site::Site;
 use crate::kafka::{
@@ -9,48 +6,33 @@ use crate::kafka::{
     admin::groups::{Commit, Commits},
 };
 use pointsman_core::{TopicPartition, access::reserved::COPY_GROUP};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use std::{collections::BTreeMap, ops::Range};
 
-/// Settings of a topic; `None`: it has no override.
-pub(super) type Overrides = BTreeMap<String, Option<String>>;
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 pub(super) struct Checkpoint {
-    /// [`Site::id`] of the step that works on it.
-    pub(super) owner: u64,
-    /// What the topic gets back at the end.
-    pub(super) restore: Overrides,
+    /// The settings that the topic gets back at the end; `None`: it has no override.
+    pub(super) restore: BTreeMap<String, Option<String>>,
     /// The offsets of the copy, once it is whole.
     pub(super) copy: Option<Range<i64>>,
 }
 
+pub(super) type Checkpoints = BTreeMap<TopicPartition, Checkpoint>;
+
 /// Those of all unfinished copies.
-pub(super) async fn load(site: &mut Site<'_>) -> Result<BTreeMap<TopicPartition, Checkpoint>, Fault> {
+pub(super) async fn load(site: &mut Site<'_>) -> Result<Checkpoints, Fault> {
     site.committed(COPY_GROUP).await.map(parse)
 }
 
-pub(super) fn parse(commits: Commits) -> BTreeMap<TopicPartition, Checkpoint> {
+pub(super) fn parse(commits: Commits) -> Checkpoints {
     commits
         .into_iter()
         .filter_map(|(log, commit)| Some((log, serde_json::from_str(&commit.metadata).ok()?)))
         .collect()
 }
 
-/// Fails if another step has taken over one of these copies.
-pub(super) async fn check_owned(site: &mut Site<'_>, logs: &[TopicPartition]) -> Result<(), Fault> {
-    let stored = load(site).await?;
-    let is_owned = logs.iter().all(|log| stored.get(log).is_some_and(|known| known.owner == site.id));
-    is_owned.then_some(()).ok_or_else(|| Fault::lasting("another instance has taken over: let it end"))
-}
-
-/// `None` marks a copy as finished.
-pub(super) async fn store(
-    site: &mut Site<'_>,
-    logs: &[TopicPartition],
-    checkpoint: impl Fn(&TopicPartition) -> Option<Checkpoint>,
-) -> Result<(), Fault> {
-    let commit =
-        |log: &TopicPartition| Commit { offset: 0, metadata: serde_json::json!(checkpoint(log)).to_string() };
-    site.commit(COPY_GROUP, &logs.iter().map(|log| (log.clone(), commit(log))).collect()).await
+/// Voids them, once a job has their content.
+pub(super) async fn clear(site: &mut Site<'_>, all: &Checkpoints) -> Result<(), Fault> {
+    let void = |log: &TopicPartition| (log.clone(), Commit { offset: 0, metadata: "null".into() });
+    if all.is_empty() { Ok(()) } else { site.commit(COPY_GROUP, &all.keys().map(void).collect()).await }
 }

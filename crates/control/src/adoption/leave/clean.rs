@@ -4,20 +4,21 @@
 //! every commit is translated. After any error the step can be repeated.
 
 use super::{
-    checkpoint::{self, Checkpoint, Overrides},
+    checkpoint::{self, Checkpoints},
     groups, job,
+    lifted::{self, alter, can_delete, settings},
+    progress::{self, Copies},
     readback::{self, start_of},
     report::{Order, TopicState},
     site::{self, Site, retried},
-    topics::{self, Flaws, REORDERED},
+    topics::{self, Flaws},
 };
 use crate::{
     console::clients,
     handle::lists::List,
     kafka::{
-        ACKS_MS, Brokers, Cause, Fault, Side,
+        ACKS_MS, Brokers, Fault, Side,
         admin::{
-            ANY,
             groups::{Commit, Commits},
             topics::Setting,
         },
@@ -25,65 +26,51 @@ use crate::{
 };
 use pointsman_core::{
     TopicPartition,
-    log::{
-        Deletion, Stage,
-        copy::Original,
-        settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, is_same},
-    },
+    failover::CopyProgress,
+    log::{Deletion, Stage},
 };
-use pointsman_wire::ApiKey;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::Range,
-    slice::from_ref,
-    sync::Arc,
-    time::Duration,
-};
-use tokio::time::sleep;
+use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
 
-const UNLIMITED: &str = "9223372036854775807";
-/// Meanwhile the topic deletes nothing, and takes records with their timestamps. A cleaner would prefer the copy of an old value.
-const LIFTED: [(&str, &str); 7] = [
-    (CLEANUP_POLICY, "delete"),
-    (RETENTION_MS, "-1"),
-    (RETENTION_BYTES, "-1"),
-    (TIMESTAMP_TYPE, "CreateTime"),
-    ("message.timestamp.after.max.ms", UNLIMITED),
-    ("message.timestamp.before.max.ms", UNLIMITED),
-    ("message.timestamp.difference.max.ms", UNLIMITED),
-];
 /// A topic must not grow for so long before its copy begins.
 const QUIET: Duration = Duration::from_secs(2);
-
-/// The offsets of each partition's copy, with its doubled first record.
-type Copies = BTreeMap<TopicPartition, Range<i64>>;
+/// Whole copies are stored at most so often, because each store has all partitions.
+const STORE_INTERVAL: Duration = Duration::from_secs(2);
+const CANCELLED: &str = "its clean copy was cancelled";
 
 /// How a step ends that leaves nothing unfinished.
 enum Outcome {
     Replaced,
-    /// A cluster cannot do its part, for this reason.
+    /// The partitions that were begun are replaced, and the others are unchanged.
+    Cancelled,
+    /// For this reason.
     Unchanged(Fault),
+    /// The operator accepts the topic as a switch has left it.
+    GivenUp,
 }
 
 pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, order: &Order) -> Result<(), Fault> {
-    let earlier = site.chain.holds.clean_copies.get(topic);
-    if order.resumes.is_some() && order.resumes != earlier.map(|copy| copy.attempt) {
+    let earlier = job::all(site).await?.remove(topic);
+    if order.resumes.is_some() && order.resumes != earlier.as_ref().map(|job| job.attempt) {
         return Ok(());
-    } else if let Some(copy) = earlier.filter(|copy| copy.term != site.chain.term) {
-        return give_up(site, topic, copy.attempt, order.accept_loss).await;
     }
-    let (unfinished, mut flaws) = (checkpoint::load(site).await?, Flaws::new());
-    let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
-    match (found.state, earlier) {
-        (TopicState::Fit, None) => return Ok(()),
-        (TopicState::Fit, Some(copy)) => return job::end(site, topic, copy.attempt).await,
-        (TopicState::Blocked, _) => return refuse(topic, &found.reason.unwrap_or_default()),
-        (TopicState::NeedsCopy, _) => {}
+    let mut left = checkpoint::load(site).await?;
+    left.retain(|(name, _), _| name == topic);
+    let logs = match &earlier {
+        Some(job) => progress::logs(topic, &job.progress),
+        None => unfit_partitions(site, topic, &left).await?,
+    };
+    if logs.is_empty() {
+        return Ok(());
+    } else if earlier.is_none_or(|job| !job.is_cancelled) {
+        check_stopped(site, topic, &logs).await?;
     }
-    let logs = Vec::from_iter(flaws.into_keys());
-    check_stopped(site, topic, &logs).await?;
-    let why = match replace(site, topic, &logs, order.accept_loss).await {
-        Ok(Outcome::Replaced) => return job::end(site, topic, site.id).await,
+    let why = match Box::pin(attempt(site, topic, (&logs, &left), order.accept_loss)).await {
+        Ok(Outcome::Replaced | Outcome::GivenUp) => return job::end(site, topic, site.id).await,
+        Ok(Outcome::Cancelled) => {
+            job::end(site, topic, site.id).await?;
+            format!("{CANCELLED}. The partitions that it had begun are clean, and the others are unchanged")
+        }
         Ok(Outcome::Unchanged(why)) => {
             let left = job::end(site, topic, site.id).await.err();
             let closed =
@@ -97,37 +84,29 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, order: &Order) ->
     refuse(topic, &why)
 }
 
-/// After a switch the copy looks like its originals, and the offsets in its checkpoints are those of another cluster. Nothing is deleted.
-async fn give_up(
+async fn unfit_partitions(
     site: &mut Site<'_>,
     topic: &Arc<str>,
-    attempt: u64,
-    accept_loss: bool,
-) -> Result<(), Fault> {
-    if !accept_loss {
-        return refuse(
-            topic,
-            "a forced switch has interrupted its clean copy, so it can have records twice, and a table older values: \
-             add --accept-loss to open it as it is",
-        );
+    left: &Checkpoints,
+) -> Result<Vec<TopicPartition>, Fault> {
+    let mut flaws = Flaws::new();
+    let found = topics::inspect(site, topic, &left.keys().cloned().collect(), &mut flaws).await?;
+    match found.state {
+        TopicState::Blocked => refuse(topic, &found.reason.unwrap_or_default()),
+        TopicState::Fit | TopicState::NeedsCopy => Ok(flaws.into_keys().collect()),
     }
-    let mut checkpoints = checkpoint::load(site).await?;
-    checkpoints.retain(|(name, _), _| name == topic);
-    for (name, value) in checkpoints.values().take(1).flat_map(|known| &known.restore) {
-        site.warn(&format!(
-            "topic {topic} had {name}={} before its copy",
-            value.as_deref().unwrap_or("the default")
-        ));
-    }
-    let logs = Vec::from_iter(checkpoints.into_keys());
-    if !logs.is_empty() {
-        checkpoint::store(site, &logs, |_| None).await?;
+}
+
+/// Nothing is deleted, and the settings stay lifted: compaction would prefer the copy of an old value.
+fn give_up(site: &Site<'_>, topic: &str, progress: &CopyProgress) {
+    for (name, value) in &progress.restore {
+        let value = value.as_deref().unwrap_or("the default");
+        site.warn(&format!("topic {topic} had {name}={value} before its copy"));
     }
     site.warn(&format!(
         "topic {topic} can have records twice, and its retention, compaction and limits on timestamps may still be off: \
          repair its records, and then its settings"
     ));
-    job::end(site, topic, attempt).await
 }
 
 fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
@@ -138,7 +117,7 @@ async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[TopicParti
     stopped_groups(site, topic).await?;
     let before = site.brokers.offsets(logs).await;
     sleep(QUIET).await;
-    check_no_reader(site, topic).await?;
+    retried!(site, check_no_reader(site, topic))?;
     for log in logs {
         let end = site.offsets(log).await?.end;
         if before.get(log).is_some_and(|before| before.end < end) {
@@ -155,8 +134,8 @@ async fn check_no_reader(site: &mut Site<'_>, topic: &str) -> Result<(), Fault> 
     let Some(metrics) = site.metrics else { return Ok(()) };
     let (others, missing) =
         site.handle.list_of_others(List::Clients, Some(true)).await.lists::<clients::Connected>();
-    for warning in missing {
-        site.warn(&format!("not all readers are known: {warning}"));
+    if let Some(why) = missing.first() {
+        return Err(Fault::transient(format!("not all readers are known: {why}")));
     }
     let lists = others.into_iter().map(|(_, list)| list).chain([clients::connected(metrics)]);
     let mut all = lists.flat_map(|mut list| list.remove(site.chain.id.virtual_cluster()).unwrap_or_default());
@@ -178,154 +157,201 @@ async fn stopped_groups(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<gro
     }
 }
 
-/// Takes over the checkpoints as they are now. Returns the settings to restore, and the copies that are whole.
-async fn claim(
-    site: &mut Site<'_>,
-    logs: &[TopicPartition],
-    present: &[Setting],
-) -> Result<(Overrides, Copies), Fault> {
-    let own = |setting: &Setting| (setting.name.clone(), setting.value.clone().filter(|_| setting.is_own));
-    let mut restore = Overrides::from_iter(present.iter().filter(|setting| is_unlifted(setting)).map(own));
-    let mut unfinished = checkpoint::load(site).await?;
-    unfinished.retain(|log, _| logs.contains(log));
-    restore.extend(unfinished.values().flat_map(|known| known.restore.clone()));
-    let copies =
-        Copies::from_iter(unfinished.into_iter().filter_map(|(log, known)| Some((log, known.copy?))));
-    let owner = site.id;
-    let claimed = |log: &TopicPartition| {
-        Some(Checkpoint { owner, restore: restore.clone(), copy: copies.get(log).cloned() })
-    };
-    checkpoint::store(site, logs, claimed).await?;
-    Ok((restore, copies))
-}
-
-async fn replace(
+/// Begins the job or takes it over, and carries it on from its stored progress.
+async fn attempt(
     site: &mut Site<'_>,
     topic: &Arc<str>,
-    logs: &[TopicPartition],
+    (logs, left): (&[TopicPartition], &Checkpoints),
     accept_loss: bool,
 ) -> Result<Outcome, Fault> {
-    let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
-    let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
-    let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
-    let begun = checkpoint::load(site).await?;
-    let (restore, mut copies) = claim(site, logs, &present).await?;
-    let due = Vec::from_iter(logs.iter().filter(|log| !copies.contains_key(*log)).cloned());
-    let mut standbys = following(site, logs);
-    let prepared = async {
-        job::begin(site, topic).await?;
-        prepare(site, logs, &restore, &mut standbys).await
+    let first = progress::first(site, logs, left);
+    let stored = job::begin(site, topic, first).await;
+    match &stored {
+        Err(why) if left.is_empty() && !job::all(site).await?.contains_key(topic) => {
+            return Ok(Outcome::Unchanged(why.clone()));
+        }
+        Ok(()) => checkpoint::clear(site, left).await?,
+        Err(_) => {}
+    }
+    let job = job::owned(site, topic).await.map_err(|fault| stored.clone().err().unwrap_or(fault))?;
+    let (logs, mut progress) = (progress::logs(topic, &job.progress), Arc::unwrap_or_clone(job.progress));
+    let mut begun = BTreeSet::new();
+    for log in &logs {
+        begun.extend(progress::is_begun(site, &progress, log).await?.then(|| log.clone()));
+    }
+    let mut standbys = following(site, &logs);
+    let prepared = match (stored, progress::find_copies(site, topic, &progress).await?) {
+        (Err(why), _) => Err(why),
+        _ if job.is_cancelled && begun.is_empty() => Err(Fault::lasting(CANCELLED)),
+        (_, Ok(copies))
+            if is_replaced(site, &progress, &copies, (&logs, &begun, job.is_cancelled)).await? =>
+        {
+            Ok(copies)
+        }
+        (_, Ok(copies)) => prepare(site, &logs, &mut progress, &mut standbys).await.map(|()| copies),
+        (_, Err(why)) if begun.is_empty() || !progress.has_moved => Err(Fault::lasting(why)),
+        (_, Err(_)) if accept_loss => {
+            give_up(site, topic, &progress);
+            return Ok(Outcome::GivenUp);
+        }
+        (_, Err(why)) => Err(Fault::lasting(format!(
+            "{why}; since a forced switch it can have records twice, and a table older values: --accept-loss opens it as it is"
+        ))),
     };
-    match prepared.await {
-        Err(why) if logs.iter().all(|log| !begun.contains_key(log)) => {
-            return undo(site, logs, restore).await.map(|()| Outcome::Unchanged(why));
+    let mut copies = match prepared {
+        Err(why) if begun.is_empty() => {
+            progress.partitions.iter_mut().for_each(|of| of.originals_end = None);
+            job::advance(site, topic, &progress).await?;
+            lifted::undo(site, &logs, progress.restore.clone()).await?;
+            // Any other reason can be a standby that does not follow.
+            if job.is_cancelled && !standbys.is_empty() {
+                lifted::await_stored(site, topic, &progress.restore).await?;
+            }
+            return Ok(Outcome::Unchanged(why));
         }
         prepared => prepared?,
-    }
-    checkpoint::check_owned(site, logs).await?;
-    for log in due {
-        if begun.contains_key(&log) && !accept_loss {
-            readback::check_abandoned(site, &log).await?;
-        }
-        let copy = append(site, &log, batch_bytes).await?;
-        checkpoint::check_owned(site, logs).await?;
-        let whole = Checkpoint { owner: site.id, restore: restore.clone(), copy: Some(copy.clone()) };
-        checkpoint::store(site, from_ref(&log), |_| Some(whole.clone())).await?;
-        copies.insert(log, copy);
-    }
-    let whole = read_back(site, &mut copies, &restore, accept_loss).await?;
-    await_standbys(site, &mut standbys, &copies, |own, copy| (own.end, copy.end)).await?;
-    checkpoint::check_owned(site, logs).await?;
-    translate(site, topic, &copies).await?;
-    check_no_reader(site, topic).await?;
-    check_unchanged(site, &whole).await?;
-    checkpoint::check_owned(site, logs).await?;
-    delete_originals(site, &copies).await?;
-    if !standbys.is_empty() {
-        site.chain.logs.deletions.note(topic, Deletion::Records, None);
-        await_standbys(site, &mut standbys, &copies, |own, copy| (own.start, start_of(copy))).await?;
-    }
-    checkpoint::check_owned(site, logs).await?;
-    alter(site, topic, &restore).await?;
-    tracing::info!(%topic, partitions = logs.len(), "the topic has a clean copy");
-    checkpoint::store(site, logs, |_| None).await.map(|()| Outcome::Replaced)
+    };
+    append_all(site, (&logs, &begun), &mut progress, &mut copies, accept_loss).await?;
+    let outcome = if copies.len() < logs.len() { Outcome::Cancelled } else { Outcome::Replaced };
+    replace(site, topic, &mut progress, (copies, standbys), accept_loss).await.map(|()| outcome)
 }
 
-/// Lifts the settings, and tries a deletion on each cluster. Some allow that only under the lifted policy.
+/// Whether only the settings are left to do. They are not lifted again: a former cluster may have got them back, and would keep them.
+async fn is_replaced(
+    site: &mut Site<'_>,
+    progress: &CopyProgress,
+    copies: &Copies,
+    (logs, begun, is_cancelled): (&[TopicPartition], &BTreeSet<TopicPartition>, bool),
+) -> Result<bool, Fault> {
+    for log in logs.iter().filter(|log| !is_cancelled || begun.contains(*log)) {
+        let start = site.offsets(log).await?.start;
+        if copies.get(log).is_none_or(|copy| start < start_of(copy)) {
+            return Ok(false);
+        }
+    }
+    Ok(progress.is_replacing)
+}
+
+/// The settings are stored before they change. The standbys need all originals, because a copy that goes on there would pass over late ones.
 async fn prepare(
     site: &mut Site<'_>,
     logs: &[TopicPartition],
-    restore: &Overrides,
+    progress: &mut CopyProgress,
     standbys: &mut [Brokers],
 ) -> Result<(), Fault> {
-    let of_standby =
-        |why: Fault| Fault::lasting(format!("{why}; repair that standby, or remove it from the chain"));
-    retried!(site, check_offered(&mut site.brokers, &logs[0]))?;
-    for standby in &mut *standbys {
-        retried!(site, check_offered(standby, &logs[0])).map_err(of_standby)?;
-    }
-    let lifted = LIFTED.iter().filter(|(name, _)| restore.contains_key(*name));
-    alter(site, &logs[0].0, &lifted.map(|(name, value)| ((*name).into(), Some((*value).into()))).collect())
-        .await?;
-    retried!(site, check_lifted(&mut site.brokers, logs, is_unlifted))?;
-    retried!(site, try_deletion(&mut site.brokers, &logs[0]))?;
-    for standby in standbys {
-        let is_policy = |setting: &Setting| setting.name == CLEANUP_POLICY && is_unlifted(setting);
-        retried!(site, check_lifted(standby, logs, is_policy)).map_err(of_standby)?;
-        retried!(site, try_deletion(standby, &logs[0])).map_err(of_standby)?;
-    }
-    Ok(())
-}
-
-async fn check_offered(brokers: &mut Brokers, log: &TopicPartition) -> Result<(), Fault> {
-    let (side, admin) = brokers.leader(log).await?;
-    let missing =
-        || side.fault(Cause::Unfit("does not offer DeleteRecords, so the originals would stay".into()));
-    admin.offers(ApiKey::DELETE_RECORDS, ANY).then_some(()).ok_or_else(missing)
-}
-
-/// No record lies before offset 0.
-async fn try_deletion(brokers: &mut Brokers, log: &TopicPartition) -> Result<(), Fault> {
-    let (side, mut admin) = brokers.leader(log).await?;
-    side.ask(admin.delete_records(log, 0, ACKS_MS)).await
-}
-
-/// Ends a step that has appended nothing. A leader may not show the lifted settings yet, so only a refusal lets one be left out.
-async fn undo(site: &mut Site<'_>, logs: &[TopicPartition], mut restore: Overrides) -> Result<(), Fault> {
-    checkpoint::check_owned(site, logs).await?;
-    match alter(site, &logs[0].0, &restore).await {
-        Err(refusal) if refusal.is_lasting() => {
-            let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
-            restore.retain(|name, _| {
-                present.iter().any(|setting| setting.name == *name && !is_unlifted(setting))
-            });
-            alter(site, &logs[0].0, &restore).await?;
+    let mut restore = lifted::to_restore(&retried!(site, settings(&mut site.brokers, &logs[0]))?);
+    restore.append(&mut progress.restore);
+    progress.restore = restore;
+    job::advance(site, &logs[0].0, progress).await?;
+    lifted::prepare(site, logs, &progress.restore, standbys).await?;
+    let mut originals = Copies::new();
+    for log in logs {
+        if progress::copies_start(site, progress, log).is_none() {
+            originals.insert(log.clone(), site.offsets(log).await?);
         }
-        restored => restored?,
     }
-    checkpoint::store(site, logs, |_| None).await
+    await_standbys(site, standbys, &originals, |own, originals| (own.end, originals.end)).await
+}
+
+/// Gives each partition a whole copy. After a cancellation only those get one that are `begun`.
+async fn append_all(
+    site: &mut Site<'_>,
+    (logs, begun): (&[TopicPartition], &BTreeSet<TopicPartition>),
+    progress: &mut CopyProgress,
+    copies: &mut Copies,
+    accept_loss: bool,
+) -> Result<(), Fault> {
+    let (topic, due) = (&logs[0].0, Vec::from_iter(logs.iter().filter(|log| !copies.contains_key(*log))));
+    let present = retried!(site, settings(&mut site.brokers, &logs[0]))?;
+    let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
+    let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
+    let is_cancelled = job::owned(site, topic).await?.is_cancelled;
+    for log in due.iter().filter(|log| !is_cancelled || begun.contains(**log)) {
+        if let Some(start) = progress::copies_start(site, progress, log).filter(|_| begun.contains(*log)) {
+            let own_start = start.max(site.log(log).open().real);
+            progress.is_mixed |= readback::check_abandoned(site, log, own_start, accept_loss).await?;
+        }
+        let end = site.offsets(log).await?.end;
+        let end = progress::number_behind(&site.log(log), end);
+        progress::edit(progress, log, |of| {
+            (of.originals_end, of.whole) = (Some(of.originals_end.map_or(end, |known| known.min(end))), None);
+        });
+    }
+    job::advance(site, topic, progress).await?;
+    let mut stored_at = Instant::now();
+    for log in due {
+        if job::owned(site, topic).await?.is_cancelled && !begun.contains(log) {
+            progress::edit(progress, log, |of| of.originals_end = None);
+            continue;
+        }
+        let Some(copy) = append(site, progress, log, batch_bytes).await? else {
+            progress.is_mixed = true;
+            job::advance(site, topic, progress).await?;
+            return Err(Fault::lasting("a producer has written to it meanwhile: stop that"));
+        };
+        progress::edit(progress, log, |of| of.whole = Some(progress::whole(site, log, &copy)));
+        copies.insert(log.clone(), copy);
+        if stored_at.elapsed() >= STORE_INTERVAL {
+            job::advance(site, topic, progress).await?;
+            stored_at = Instant::now();
+        }
+    }
+    job::advance(site, topic, progress).await
+}
+
+/// Moves the groups to whole copies, deletes the originals, and restores the settings.
+async fn replace(
+    site: &mut Site<'_>,
+    topic: &Arc<str>,
+    progress: &mut CopyProgress,
+    (mut copies, mut standbys): (Copies, Vec<Brokers>),
+    accept_loss: bool,
+) -> Result<(), Fault> {
+    let whole = read_back(site, progress, &mut copies, accept_loss).await?;
+    await_standbys(site, &mut standbys, &copies, |own, copy| (own.end, copy.end)).await?;
+    progress.is_replacing = true;
+    job::advance(site, topic, progress).await?;
+    translate(site, topic, progress, &copies).await?;
+    retried!(site, check_no_reader(site, topic))?;
+    check_unchanged(site, &whole).await?;
+    job::owned(site, topic).await?;
+    delete_originals(site, &copies).await?;
+    if !site.chain.standbys.is_empty() {
+        site.chain.logs.deletions.note(topic, Deletion::Records, None);
+        await_standbys(site, &mut standbys, &copies, |own, copy| (own.start, start_of(copy))).await?;
+    }
+    job::owned(site, topic).await?;
+    alter(site, topic, &progress.restore).await?;
+    if !standbys.is_empty() {
+        lifted::await_stored(site, topic, &progress.restore).await?;
+    }
+    tracing::info!(%topic, partitions = copies.len(), "the topic has a clean copy");
+    Ok(())
 }
 
 /// Returns the copies that are whole. A damaged one fails the step, unless its originals are damaged too and that loss is accepted.
 async fn read_back(
     site: &mut Site<'_>,
+    progress: &mut CopyProgress,
     copies: &mut Copies,
-    restore: &Overrides,
     accept_loss: bool,
 ) -> Result<Copies, Fault> {
     let mut whole = Copies::new();
     for (log, copy) in copies {
-        if readback::is_whole(site, (log, &*copy), copy.start).await? {
+        let present = site.offsets(log).await?;
+        // An earlier attempt has deleted the originals, and may have restored compaction.
+        if progress.is_replacing && present.start >= start_of(copy) {
+            continue;
+        } else if readback::is_whole(site, (log, &*copy), copy.start).await? {
             whole.insert(log.clone(), copy.clone());
             continue;
         }
-        let present = site.offsets(log).await?;
         let originals = present.start..copy.start.min(present.end);
-        let kept = kept_before(site, log, originals.clone(), &[originals.end]).await?;
+        let kept = kept_before(site, progress, log, originals.clone(), &[originals.end]).await?;
         let is_truncated =
             !originals.is_empty() && !readback::is_whole(site, (log, &*copy), copy.end - 1).await?;
         if kept == [copy.end.abs_diff(start_of(copy))] || (accept_loss && is_truncated) {
-            abandon(site, (log, &*copy), restore).await?;
+            abandon(site, progress, (log, &*copy)).await?;
             return Err(Fault::lasting(format!(
                 "the copy of partition {} has lost records, and is made again from the originals",
                 log.1
@@ -342,8 +368,8 @@ async fn read_back(
 /// A group that was moved to this copy would count as having read all originals.
 async fn abandon(
     site: &mut Site<'_>,
+    progress: &mut CopyProgress,
     (log, copy): (&TopicPartition, &Range<i64>),
-    restore: &Overrides,
 ) -> Result<(), Fault> {
     for group in stopped_groups(site, &log.0).await? {
         if site.committed(&group.name).await?.get(log).is_some_and(|commit| commit.offset > copy.start) {
@@ -353,9 +379,8 @@ async fn abandon(
             )));
         }
     }
-    checkpoint::check_owned(site, from_ref(log)).await?;
-    let begun = Checkpoint { owner: site.id, restore: restore.clone(), copy: None };
-    checkpoint::store(site, from_ref(log), |_| Some(begun.clone())).await
+    progress::edit(progress, log, |of| of.whole = None);
+    job::advance(site, &log.0, progress).await
 }
 
 /// The last check before the deletion. Without compaction a log loses records only at its ends.
@@ -375,46 +400,6 @@ async fn check_unchanged(site: &mut Site<'_>, copies: &Copies) -> Result<(), Fau
         }
     }
     Ok(())
-}
-
-fn can_delete(setting: &Setting) -> bool {
-    [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].contains(&setting.name.as_str()) && is_unlifted(setting)
-}
-
-fn is_unlifted(setting: &Setting) -> bool {
-    LIFTED.iter().any(|(name, value)| {
-        *name == setting.name && !setting.value.as_deref().is_some_and(|own| is_same(name, own, value))
-    })
-}
-
-/// As the leader of a partition has them.
-async fn settings(brokers: &mut Brokers, log: &TopicPartition) -> Result<Vec<Setting>, Fault> {
-    let (side, mut admin) = brokers.leader(log).await?;
-    side.part(side.ask(admin.settings(from_ref(&log.0), None)).await?.pop().map(|(_, settings)| settings))
-}
-
-async fn check_lifted(
-    brokers: &mut Brokers,
-    logs: &[TopicPartition],
-    is_due: fn(&Setting) -> bool,
-) -> Result<(), Fault> {
-    for log in logs {
-        if let Some(setting) = settings(brokers, log).await?.into_iter().find(is_due) {
-            return Err(brokers.side.transient(&format!("the topic's {} has not changed", setting.name)));
-        }
-    }
-    Ok(())
-}
-
-async fn alter(site: &mut Site<'_>, topic: &str, overrides: &Overrides) -> Result<(), Fault> {
-    let settings = Vec::from_iter(overrides.iter().map(|(name, value)| (&**name, value.as_deref())));
-    if settings.is_empty() {
-        return Ok(());
-    }
-    retried!(site, async {
-        let (side, mut admin) = site.brokers.controller().await?;
-        side.ask(admin.alter(topic, &settings)).await
-    })
 }
 
 /// The standbys that copy these partitions. They stay fit for a switch back.
@@ -440,7 +425,7 @@ async fn await_standbys(
             retried!(site, async {
                 let (reached, needed) = bounds(&site::offsets(standby, key).await?, copy);
                 let reached = log.places(standby.side.id).map(|places| places.end(reached));
-                let is_there = reached >= Some(log.open().number(needed));
+                let is_there = reached >= Some(progress::number_behind(&log, needed));
                 is_there
                     .then_some(())
                     .ok_or_else(|| standby.side.transient("it is behind: wait, or remove it from the chain"))
@@ -450,13 +435,15 @@ async fn await_standbys(
     Ok(())
 }
 
-fn original(site: &Site<'_>, log: &TopicPartition, offsets: Range<i64>) -> Result<Original, Fault> {
-    Original::new(&site.log(log), offsets).ok_or_else(|| Fault::lasting(REORDERED))
-}
-
-async fn append(site: &mut Site<'_>, log: &TopicPartition, batch_bytes: usize) -> Result<Range<i64>, Fault> {
+/// `None`: another record has taken the place of a batch.
+async fn append(
+    site: &mut Site<'_>,
+    progress: &CopyProgress,
+    log: &TopicPartition,
+    batch_bytes: usize,
+) -> Result<Option<Range<i64>>, Fault> {
     let mut unread = site.offsets(log).await?;
-    let (original, mut end) = (original(site, log, unread.clone())?, unread.end);
+    let (original, mut end) = (progress::original(site, progress, log, unread.clone())?, unread.end);
     while let Some(from) = unread.next() {
         let original = original.clone();
         let (batches, next) = site
@@ -470,25 +457,27 @@ async fn append(site: &mut Site<'_>, log: &TopicPartition, batch_bytes: usize) -
                 )
             })?;
             if offset != meant.start {
-                return Err(Fault::lasting("a producer has written to it meanwhile: stop that"));
+                return Ok(None);
             }
             end = meant.end;
             site.report.send_modify(|report| report.copied_records += meant.end.abs_diff(meant.start));
         }
         unread.start = next;
     }
-    Ok(unread.end..end)
+    Ok(Some(unread.end..end))
 }
 
 /// For each of these offsets: how many originals before it belong in a copy.
 async fn kept_before(
     site: &mut Site<'_>,
+    progress: &CopyProgress,
     log: &TopicPartition,
     originals: Range<i64>,
     offsets: &[i64],
 ) -> Result<Vec<u64>, Fault> {
     let mut unread = originals.start..offsets.iter().copied().max().unwrap_or(0);
-    let (original, mut counts) = (original(site, log, originals)?, vec![0; offsets.len()]);
+    let (original, mut counts) =
+        (progress::original(site, progress, log, originals)?, vec![0; offsets.len()]);
     while let Some(from) = unread.next() {
         let original = original.clone();
         let (kept, next) = site.read((log, from), true, move |fetched| original.kept(fetched, from)).await?;
@@ -501,7 +490,12 @@ async fn kept_before(
 }
 
 /// A group continues behind as many copies as it has read originals. If some have vanished since the copy, it only repeats records.
-async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Result<(), Fault> {
+async fn translate(
+    site: &mut Site<'_>,
+    topic: &Arc<str>,
+    progress: &CopyProgress,
+    copies: &Copies,
+) -> Result<(), Fault> {
     let groups = stopped_groups(site, topic).await?;
     for (log, copy) in copies {
         let mut due = Vec::new();
@@ -513,12 +507,12 @@ async fn translate(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Re
         }
         let start = site.offsets(log).await?.start;
         let offsets = Vec::from_iter(due.iter().map(|(_, commit)| commit.offset));
-        let counts = kept_before(site, log, start..copy.start, &offsets).await?;
+        let counts = kept_before(site, progress, log, start..copy.start, &offsets).await?;
         for ((group, commit), read) in due.into_iter().zip(counts) {
             let offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
             site.commit(group, &Commits::from([(log.clone(), Commit { offset, ..commit.clone() })])).await?;
             // A standby's lower commit would outweigh one without a stamp.
-            let number = site.log(log).open().number(offset);
+            let number = progress::number_of(&site.log(log), offset);
             for standby in &site.chain.standbys {
                 site.chain.logs.note_missed(standby.id, group, Some(log.clone()), Some(number));
             }

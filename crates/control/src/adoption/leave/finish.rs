@@ -10,10 +10,9 @@ use pointsman_core::{
     access::reserved::{CANARY_TOPIC, COPY_GROUP, is_group, is_of_rehearsal},
     config::{Address, ClusterConfig},
     log::settings::is_harmless,
-    support::error::{GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND},
+    support::error::GROUP_AUTHORIZATION_FAILED,
 };
 use pointsman_socket::Dialer;
-use pointsman_wire::{ApiKey, Struct, Value};
 use std::{sync::Arc, time::Duration};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -168,11 +167,8 @@ impl Remains {
         let mut kept = Vec::new();
         for (group, coordinator) in self.groups {
             let mut broker = live::open(&self.side.dialer, &coordinator, DEADLINE).await?;
-            let request = Struct::new().with("GroupsNames", vec![Value::from(&*group)]);
-            match within(DEADLINE, Admin::Broker(&mut broker).call(ApiKey::DELETE_GROUPS, 0..=2, request))
-                .await
-            {
-                Ok(_) | Err(CallError::Code { code: GROUP_ID_NOT_FOUND, .. }) => {}
+            match within(DEADLINE, Admin::Broker(&mut broker).delete_group(&group)).await {
+                Ok(()) => {}
                 Err(CallError::Code { code: GROUP_AUTHORIZATION_FAILED, .. }) => kept.push(group),
                 Err(error) => return Err(error),
             }

@@ -3,39 +3,87 @@
 use super::site::{Site, retried};
 use crate::{
     clock::Clock,
-    handle::{CommandError, Order},
+    handle::{CommandError, Handle, Order},
     kafka::Fault,
 };
-use pointsman_core::failover::{CleanCopy, Command, HoldChange, Refusal};
+use pointsman_core::failover::{CleanCopy, Command, CopyProgress, HoldChange, Refusal};
 use std::{
+    collections::BTreeMap,
     hash::{BuildHasher, RandomState},
-    sync::{Arc, LazyLock},
+    sync::Arc,
     time::Duration,
 };
 use tokio::time::timeout;
 
-/// Tells this process from an earlier one of the same instance.
-pub(super) static PROCESS: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
-
 /// How long a single instance waits for its state to be stored.
 const STORE_WAIT: Duration = Duration::from_secs(20);
 
-/// Returns when the job is stored, and every instance has read it.
-pub(super) async fn begin(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fault> {
+/// Tells this process from an earlier one of the same instance.
+pub(super) fn process(handle: &Handle) -> u64 {
+    *handle.process.get_or_init(|| RandomState::new().hash_one(0))
+}
+
+/// Returns when the job is stored, and every instance has read it. One that exists keeps its progress.
+pub(super) async fn begin(site: &mut Site<'_>, topic: &Arc<str>, first: CopyProgress) -> Result<(), Fault> {
     let copy = CleanCopy {
         attempt: site.id,
         instance: site.handle.instance.clone(),
-        process: *PROCESS,
+        process: process(site.handle),
         term: site.chain.term,
         since_ms: Clock::unix_ms(),
+        is_cancelled: false,
+        progress: first.into(),
     };
     retried!(site, change(site, HoldChange::BeginCopy(topic.clone(), copy.clone())))?;
-    retried!(site, check_read(site))
+    retried!(site, check_read(site))?;
+    let id = site.id;
+    await_own_view(site, topic, |job| job.is_some_and(|job| job.attempt == id)).await
+}
+
+/// The jobs of the chain, as this instance knows them now.
+pub(super) async fn all(site: &mut Site<'_>) -> Result<BTreeMap<Arc<str>, CleanCopy>, Fault> {
+    Ok(retried!(site, site.present())?.holds.clean_copies)
+}
+
+/// Fails if another attempt has taken over. Otherwise two could each make a copy, and one would delete the originals that the other reads.
+pub(super) async fn owned(site: &mut Site<'_>, topic: &str) -> Result<CleanCopy, Fault> {
+    let job = all(site).await?.remove(topic).filter(|job| job.attempt == site.id);
+    job.ok_or_else(|| Fault::lasting("another instance has taken over: let it end"))
+}
+
+/// Returns when it is stored.
+pub(super) async fn advance(
+    site: &mut Site<'_>,
+    topic: &Arc<str>,
+    progress: &CopyProgress,
+) -> Result<(), Fault> {
+    let (id, stored) = (site.id, Arc::new(progress.clone()));
+    retried!(site, change(site, HoldChange::AdvanceCopy(topic.clone(), id, stored.clone())))?;
+    await_own_view(site, topic, |job| job.is_none_or(|job| job.attempt != id || job.progress == stored))
+        .await?;
+    owned(site, topic).await.map(drop)
+}
+
+pub(super) async fn cancel(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fault> {
+    retried!(site, change(site, HoldChange::CancelCopy(topic.clone())))
 }
 
 /// Opens the topic, unless a later attempt has it.
 pub(super) async fn end(site: &mut Site<'_>, topic: &Arc<str>, attempt: u64) -> Result<(), Fault> {
-    retried!(site, change(site, HoldChange::EndCopy(topic.clone(), attempt)))
+    retried!(site, change(site, HoldChange::EndCopy(topic.clone(), attempt)))?;
+    await_own_view(site, topic, |job| job.is_none_or(|job| job.attempt != attempt)).await
+}
+
+/// The leader can answer before this instance has read the state.
+async fn await_own_view(
+    site: &mut Site<'_>,
+    topic: &str,
+    is_current: impl Fn(Option<&CleanCopy>) -> bool + Sync,
+) -> Result<(), Fault> {
+    retried!(site, async {
+        let is_read = is_current(all(site).await?.get(topic));
+        is_read.then_some(()).ok_or_else(|| Fault::transient("this instance has not read its job"))
+    })
 }
 
 async fn change(site: &mut Site<'_>, change: HoldChange) -> Result<(), Fault> {

@@ -5,9 +5,11 @@
 //! | `topics.rs` | finds fillers, hidden records, and records on other clusters |
 //! | `groups.rs` | gives stopped groups their commits in the cluster's own offsets |
 //! | `clean.rs` | replaces the records of a partition by those that clients of Pointsman get |
-//! | `checkpoint.rs` | remembers on the cluster how far that is |
-//! | `job.rs` | closes the topic and holds the chain meanwhile |
-//! | `resume.rs` | goes on when its process has ended |
+//! | `lifted.rs` | turns retention and compaction off meanwhile |
+//! | `job.rs` | closes the topic, holds the chain, and stores how far the copy is |
+//! | `progress.rs` | finds that progress on the cluster that is active now |
+//! | `checkpoint.rs` | reads the progress that a release without jobs has left |
+//! | `resume.rs` | goes on when its process or its term has ended |
 //! | `readback.rs` | checks that the copy is still whole |
 //! | `unfit.rs` | finds unfit topics by the stored state, for the last step |
 //! | `finish.rs` | removes Pointsman's topics and adaptations, when it has stopped |
@@ -17,6 +19,8 @@ mod clean;
 pub mod finish;
 mod groups;
 mod job;
+mod lifted;
+mod progress;
 mod readback;
 pub(crate) mod report;
 pub mod resume;
@@ -68,6 +72,11 @@ pub(crate) async fn run(
         {
             return Err(format!("there is no topic {topic:?}"));
         }
+        let has_job =
+            |topic: &&Arc<str>| chains.iter().any(|chain| chain.holds.clean_copies.contains_key(*topic));
+        if let Some(topic) = order.topics.iter().find(|topic| order.cancel && !has_job(topic)) {
+            return Err(format!("topic {topic} has no clean copy to cancel"));
+        }
         for chain in &chains {
             let mut site = Site::new(chain, around, report);
             Box::pin(step(&mut site, order)).await.map_err(Fault::words)?;
@@ -81,7 +90,7 @@ pub(crate) async fn run(
     };
     tokio::select! {
         () = switch => Err(match order.clean {
-            true => "a switch has interrupted the step: repeat it to see what is left to do".into(),
+            true => "a switch has interrupted the step. A copy that has begun goes on: see `pointsman status`".into(),
             false => "a switch has interrupted the step: switch back, and repeat it".into(),
         }),
         result = work => result,
@@ -101,6 +110,12 @@ fn has(chain: &ServedChain, topic: &str) -> bool {
 
 async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
     let (chain, topology) = (site.chain, site.chain.active.cluster.topology.load());
+    if order.cancel {
+        for topic in order.topics.iter().filter(|topic| chain.holds.clean_copies.contains_key(*topic)) {
+            job::cancel(site, topic).await?;
+        }
+        return Ok(());
+    }
     let all = topology.topics.keys().chain(chain.logs.logs.iter().map(|(topic, _)| topic));
     let is_wanted =
         |topic: &&Arc<str>| has(chain, topic) && (order.topics.is_empty() || order.topics.contains(*topic));
@@ -129,7 +144,10 @@ async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
         names =
             groups.iter().flat_map(|group| group.positions.keys()).map(|(topic, _)| topic.clone()).collect();
     }
-    let (unfinished, mut flaws) = (checkpoint::load(site).await?, topics::Flaws::new());
+    let (mut unfinished, mut flaws) =
+        (BTreeSet::from_iter(checkpoint::load(site).await?.into_keys()), topics::Flaws::new());
+    unfinished
+        .extend(job::all(site).await?.iter().flat_map(|(topic, job)| progress::logs(topic, &job.progress)));
     for topic in &names {
         let found = topics::inspect(site, topic, &unfinished, &mut flaws).await?;
         site.report.send_modify(|report| report.topics.push(found));

@@ -4,25 +4,34 @@ use super::site::Site;
 use crate::kafka::Fault;
 use pointsman_core::{
     TopicPartition,
-    log::copy::{Fetched, FetchedBatch},
+    log::copy::{Fetched, FetchedBatch, Run},
 };
 use std::ops::Range;
 
 /// Fails if compaction has reached an abandoned copy. Its records have then replaced their originals, so a new copy would lack their keys.
-pub(super) async fn check_abandoned(site: &mut Site<'_>, log: &TopicPartition) -> Result<(), Fault> {
-    let mut unread = site.offsets(log).await?;
+/// Returns whether other batches lie at `copies_start` or behind it.
+pub(super) async fn check_abandoned(
+    site: &mut Site<'_>,
+    log: &TopicPartition,
+    copies_start: i64,
+    accept_loss: bool,
+) -> Result<bool, Fault> {
+    let (mut unread, mut is_mixed) = (site.offsets(log).await?, false);
     // Copies that begin before this offset are finished, or checked.
     let mut unchecked = unread.start;
     while let Some(from) = unread.next() {
         let headers = |fetched: &Fetched| {
-            Ok(Vec::from_iter(
-                fetched.batches()?.iter().filter_map(|batch| Some((batch.clean_base()?, batch.header))),
-            ))
+            Ok(Vec::from_iter(fetched.batches()?.iter().map(|batch| (batch.clean_base(), batch.header))))
         };
         let (headers, next) = site.read((log, from), true, headers).await?;
         for (base, header) in headers {
+            let Some(base) = base else {
+                is_mixed |= header.base_offset >= copies_start;
+                continue;
+            };
             // Compaction always removes the doubled first record.
             if base >= unchecked
+                && !accept_loss
                 && (header.base_sequence != 0 || header.records_count <= header.last_offset_delta)
             {
                 return Err(Fault::lasting(format!(
@@ -35,7 +44,7 @@ pub(super) async fn check_abandoned(site: &mut Site<'_>, log: &TopicPartition) -
         }
         unread.start = next;
     }
-    Ok(())
+    Ok(is_mixed)
 }
 
 /// Behind the doubled record, if there is any.
@@ -57,7 +66,11 @@ pub(super) async fn is_whole(
     let mut missing = unread.end - unread.start;
     while let Some(from) = unread.next() {
         let count = move |fetched: &Fetched| {
-            let own = fetched.batches()?.into_iter().filter(|batch| batch.clean_base() == Some(base));
+            // After a switch the copy is in batches of the copier.
+            let is_own = |batch: &FetchedBatch<'_>| {
+                batch.clean_base() == Some(base) || Run::of(&batch.header).is_some()
+            };
+            let own = fetched.batches()?.into_iter().filter(is_own);
             Ok(own.map(|batch| records_from(&batch, from)).sum::<i64>())
         };
         let (found, next) = site.read((log, from), false, count).await?;

@@ -13,7 +13,9 @@ pub(crate) struct Order {
     pub(crate) dry_run: bool,
     /// Give the named topics a clean copy where they need one. Their applications must be stopped.
     pub(crate) clean: bool,
-    /// Finish a clean copy although the topic has lost records since it began, or give one up after a forced switch.
+    /// End the clean copies of the named topics with the partitions that they have begun. The step does nothing else.
+    pub(crate) cancel: bool,
+    /// Finish a clean copy although the topic has lost records since it began, or give up one that cannot go on after a forced switch.
     pub(crate) accept_loss: bool,
     /// The attempt that this step continues by itself. It makes no copy if that one has ended.
     #[serde(skip)]

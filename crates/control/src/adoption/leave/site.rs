@@ -3,7 +3,7 @@
 use super::report::Report;
 use crate::{
     clock::Clock,
-    handle::{Handle, served::ServedChain},
+    handle::{Handle, Request, served::ServedChain},
     kafka::{Brokers, Fault, Side, admin::groups::Commits},
     metrics::AllMetrics,
     tasks::spawn_blocking,
@@ -100,6 +100,14 @@ impl<'a> Site<'a> {
 
     pub(super) fn warn(&self, warning: &str) {
         self.report.send_modify(|report| report.warnings.push(warning.into()));
+    }
+
+    /// The chain as this instance knows it now.
+    pub(super) async fn present(&mut self) -> Result<ServedChain, Fault> {
+        let chains =
+            self.handle.ask(Request::Served).await.map_err(|error| Fault::lasting(error.to_string()))?;
+        let chain = chains.into_iter().find(|chain| chain.id == self.chain.id);
+        chain.ok_or_else(|| Fault::transient("no cluster is active"))
     }
 
     pub(super) fn log(&self, (topic, index): &TopicPartition) -> log::Log {

@@ -1,7 +1,6 @@
 //! What a direct reader of the active cluster finds in a topic.
 
 use super::{
-    checkpoint::Checkpoint,
     report::{TopicReport, TopicState},
     site::{self, Site},
 };
@@ -13,7 +12,11 @@ use pointsman_core::{
         copy::{Fetched, Original},
     },
 };
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+    sync::Arc,
+};
 
 /// For each unfit partition: the offset from which on a direct reader gets what a client of Pointsman gets.
 pub(super) type Flaws = BTreeMap<TopicPartition, i64>;
@@ -24,7 +27,7 @@ pub(super) const REORDERED: &str =
 pub(super) async fn inspect(
     site: &mut Site<'_>,
     topic: &Arc<str>,
-    unfinished: &BTreeMap<TopicPartition, Checkpoint>,
+    unfinished: &BTreeSet<TopicPartition>,
     flaws: &mut Flaws,
 ) -> Result<TopicReport, Fault> {
     let active = &site.chain.active.cluster;
@@ -34,15 +37,10 @@ pub(super) async fn inspect(
     let count = present.max(site.chain.logs.logs.of(topic).unwrap_or_default().len());
     let (logs, mut originals) =
         (Vec::from_iter((0..).take(count).map(|index| (topic.clone(), index))), Vec::new());
-    report.reason = logs.iter().find_map(|log| obstacle(site, log));
+    report.reason = logs.iter().find_map(|log| obstacle(site, log, None));
     report.reason = report
         .reason
         .or((present < count).then(|| "the cluster lacks the topic, or some of its partitions".into()));
-    if site.chain.holds.clean_copies.get(topic).is_some_and(|copy| copy.term != site.chain.term) {
-        report.reason = Some(
-            "a forced switch has interrupted its clean copy: repeat that to see what is left to do".into(),
-        );
-    }
     for log in logs.iter().filter(|_| report.reason.is_none()) {
         originals.extend(Original::new(&site.log(log), site.offsets(log).await?));
     }
@@ -59,7 +57,7 @@ pub(super) async fn inspect(
         report.same_offsets = report.same_offsets && !begins_with_copy(site, &log, &original.offsets).await?;
         report.hidden += original.hidden().map(|hidden| hidden.end.abs_diff(hidden.start)).sum::<u64>();
         let mut fit_from = after_fillers.max(original.hidden().last().map(|hidden| hidden.end));
-        if unfinished.contains_key(&log) {
+        if unfinished.contains(&log) {
             (fit_from, report.reason) = (
                 Some(OPEN),
                 Some("its clean copy is unfinished: wait for it, or repeat it if it has failed".into()),
@@ -87,10 +85,16 @@ async fn begins_with_copy(
     Ok(site.read((log, offsets.start), false, is_copy).await?.0)
 }
 
-/// Why the active cluster may lack records of a partition.
-fn obstacle(site: &Site<'_>, key @ (topic, index): &TopicPartition) -> Option<String> {
+/// Why the active cluster may lack records of a partition. Those from the number `end` on do not count.
+pub(super) fn obstacle(
+    site: &Site<'_>,
+    key @ (topic, index): &TopicPartition,
+    end: Option<i64>,
+) -> Option<String> {
     let (chain, log) = (site.chain, site.log(key));
-    let is_late = |standby| may_have_late(&log, standby, chain.logs.is_reachable(standby));
+    let is_behind_end = |standby| end.is_some() && log.places(standby).and_then(Places::diverged) >= end;
+    let is_late =
+        |standby| may_have_late(&log, standby, chain.logs.is_reachable(standby)) && !is_behind_end(standby);
     if let Some(standby) = chain.standbys.iter().find(|standby| is_late(standby.id)) {
         let name = &standby.cluster.name;
         return Some(format!(

@@ -9,7 +9,6 @@ use pointsman_core::{
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::collections::BTreeMap;
 
-const DELETE_GROUPS: ApiKey = ApiKey(42);
 const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
 const LIST_CONFIG_RESOURCES: ApiKey = ApiKey(74);
 const STARTS: Layout = Layout(["Topics", "TopicName", "Partitions", "PartitionIndex"]);
@@ -93,17 +92,16 @@ impl Admin<'_> {
         group: &str,
         topics: Option<&[&str]>,
     ) -> Result<(), CallError> {
-        let deleted = if let Some(topics) = topics {
-            let topics = Vec::from_iter(topics.iter().map(|topic| Struct::new().with("TopicName", *topic)));
-            let request = Struct::new().with("GroupId", group).with("Topics", topics);
-            self.call(ApiKey::DELETE_SHARE_GROUP_OFFSETS, 0..=0, request).await
-        } else {
-            self.call(DELETE_GROUPS, ANY, Struct::new().with("GroupsNames", strings(&[group]))).await
-        };
-        match deleted {
-            Ok(_) | Err(CallError::Code { code: GROUP_ID_NOT_FOUND, .. }) => Ok(()),
-            Err(error) => Err(error),
-        }
+        let Some(topics) = topics else { return self.delete_group(group).await };
+        let topics = Vec::from_iter(topics.iter().map(|topic| Struct::new().with("TopicName", *topic)));
+        let request = Struct::new().with("GroupId", group).with("Topics", topics);
+        is_gone(self.call(ApiKey::DELETE_SHARE_GROUP_OFFSETS, 0..=0, request).await)
+    }
+
+    /// Deletes a group of any kind, if it exists.
+    pub(crate) async fn delete_group(&mut self, group: &str) -> Result<(), CallError> {
+        let request = Struct::new().with("GroupsNames", strings(&[group]));
+        is_gone(self.call(ApiKey::DELETE_GROUPS, ANY, request).await)
     }
 
     /// What is set on groups, also on those that do not exist yet. Groups whose settings the user may not read are left out.
@@ -151,4 +149,11 @@ impl Admin<'_> {
 
 fn group_resource(group: &str) -> Struct {
     Struct::new().with("ResourceType", GROUP).with("ResourceName", group)
+}
+
+fn is_gone(answer: Result<Struct, CallError>) -> Result<(), CallError> {
+    match answer {
+        Ok(_) | Err(CallError::Code { code: GROUP_ID_NOT_FOUND, .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
 }

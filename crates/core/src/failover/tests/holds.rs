@@ -12,7 +12,8 @@ fn hold() -> Command {
 }
 
 fn begin_copy(attempt: u64, term: u32) -> Command {
-    let copy = CleanCopy { attempt, instance: None, process: 0, term, since_ms: 0 };
+    let (since_ms, is_cancelled, progress) = Default::default();
+    let copy = CleanCopy { attempt, instance: None, process: 0, term, since_ms, is_cancelled, progress };
     Command::Holds(HoldChange::BeginCopy("table".into(), copy))
 }
 
@@ -104,4 +105,22 @@ fn an_attempt_that_was_taken_over_cannot_open_the_topic() {
     world.command(end_copy(1)).unwrap();
 
     assert!(!world.machine.holds().is_empty());
+}
+
+#[test]
+fn a_later_attempt_keeps_the_progress_and_the_cancellation_and_an_earlier_one_changes_neither() {
+    let mut world = World::serving();
+    let progress = CopyProgress { is_replacing: true, ..CopyProgress::default() };
+    let advance = |progress: CopyProgress| HoldChange::AdvanceCopy("table".into(), 1, progress.into());
+    world.command(begin_copy(1, 0)).unwrap();
+    world.command(Command::Holds(advance(progress.clone()))).unwrap();
+    world.command(Command::Holds(HoldChange::CancelCopy("table".into()))).unwrap();
+    world.command(switch("b", true)).unwrap();
+    world.fenced();
+
+    world.command(begin_copy(2, 1)).unwrap();
+    world.command(Command::Holds(advance(CopyProgress::default()))).unwrap();
+
+    let copy = &world.machine.holds().clean_copies["table"];
+    assert_eq!((copy.is_cancelled, &*copy.progress), (true, &CopyProgress { has_moved: true, ..progress }));
 }

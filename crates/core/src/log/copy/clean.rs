@@ -48,6 +48,28 @@ impl Original {
         })
     }
 
+    /// The same without these offsets, which hold the copy of an unfinished copy.
+    #[must_use]
+    pub fn without(self, copies: &Range<i64>) -> Self {
+        if copies.is_empty() {
+            return self;
+        }
+        let parts = |shown: &Range<i64>| {
+            [shown.start..shown.end.min(copies.start), shown.start.max(copies.end)..shown.end]
+        };
+        Self { shown: self.shown.iter().flat_map(parts).filter(|part| !part.is_empty()).collect(), ..self }
+    }
+
+    /// The highest timestamp among the records that [`kept`](Self::kept) lists.
+    pub fn newest(&self, fetched: &Fetched, from: i64) -> Result<Option<i64>, BadBatch> {
+        let mut newest = None;
+        self.each_kept(fetched, from, |_, record| {
+            newest = newest.max(Some(record.timestamp));
+            Ok(())
+        })?;
+        Ok(newest)
+    }
+
     /// The offsets that only a direct reader gets: late records that were delivered again, and discarded ones.
     pub fn hidden(&self) -> impl Iterator<Item = Range<i64>> {
         let ends = std::iter::once(self.offsets.start).chain(self.shown.iter().map(|shown| shown.end));
