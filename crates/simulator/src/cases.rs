@@ -56,6 +56,7 @@ const JOINS_AND_SWITCHES: &[Step] = &[
 const RARE: &[Case] = &[
     case("switch-while-members-join", plain, JOINS_AND_SWITCHES),
     case("switch-without-a-copy-while-members-join", uncopied, JOINS_AND_SWITCHES),
+    case("clean-copy", |usual| Setup { makes_clean_copies: true, prefix: "", ..world(usual) }, &[]),
     case("destroyed-for-good", plain, &[DESTROY]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),

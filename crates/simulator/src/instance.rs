@@ -1,7 +1,9 @@
 //! One Pointsman: both planes and the admin API, put together as `pointsman run` does.
 
+use crate::setup::Setup;
 use pointsman_control::{
     Fence, Startup,
+    adoption::leave::resume,
     api::{self, Access, Api},
     clock::Clock,
     console::Console,
@@ -27,8 +29,8 @@ const SIGNALS: usize = 1_024;
 pub(crate) type Exit = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// Serves the first virtual cluster of a configuration until `terminate`.
-pub(crate) async fn run(config: String, ignores_permit: bool, terminate: CancellationToken) -> Exit {
-    let mut config = Config::parse(&config, "pointsman.yaml", Path::new("."))?;
+pub(crate) async fn run(setup: Setup, instance: usize, terminate: CancellationToken) -> Exit {
+    let mut config = Config::parse(&setup.config(instance), "pointsman.yaml", Path::new("."))?;
     // Its rounds decide nothing, and would only cost seeds.
     config.readiness.enabled = false;
     let listener = VirtualListener::bind(&config.virtual_clusters[0])?;
@@ -53,7 +55,7 @@ pub(crate) async fn run(config: String, ignores_permit: bool, terminate: Cancell
             .with_permit(
                 control
                     .permit()
-                    .filter(|_| !ignores_permit)
+                    .filter(|_| !setup.ignores_permit)
                     .map(|permit| (permit, Clock::boot_time as fn() -> _)),
             )
             .on_current_runtime();
@@ -70,6 +72,10 @@ pub(crate) async fn run(config: String, ignores_permit: bool, terminate: Cancell
         access,
         tasks: tasks.clone(),
     };
+    if setup.makes_clean_copies {
+        let resumed = resume::run(control.handle(), control.snapshots(), api.metrics.clone(), clock);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(resumed)));
+    }
     tasks.spawn(api::serve(admin, api, stop.clone()));
     tokio::select! {
         () = terminate.cancelled() => {}

@@ -7,6 +7,7 @@ mod applications;
 mod balancer;
 mod cases;
 mod change;
+mod clean_copy;
 mod etcd;
 mod family;
 mod http;

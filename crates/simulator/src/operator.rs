@@ -324,11 +324,16 @@ impl Stage {
         self.answer(&mut answer)
     }
 
-    fn send(&mut self, instance: usize, path: &str, body: Option<Value>) -> Task<Result<Value, String>> {
+    pub(crate) fn send(
+        &mut self,
+        instance: usize,
+        path: &str,
+        body: Option<Value>,
+    ) -> Task<Result<Value, String>> {
         self.machine.spawn(PROCESS, http::call(setup::admin(instance), path.to_owned(), body))
     }
 
-    fn answer<T>(&mut self, answer: &mut Task<Result<T, String>>) -> Result<T, String> {
+    pub(crate) fn answer<T>(&mut self, answer: &mut Task<Result<T, String>>) -> Result<T, String> {
         self.machine.finish(answer, PATIENCE / 4).unwrap_or_else(|| Err("no answer".into()))
     }
 }

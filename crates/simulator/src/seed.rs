@@ -2,7 +2,7 @@
 
 use crate::{
     cases::Case,
-    family, known, log, peers, plan,
+    clean_copy, family, known, log, peers, plan,
     play::Play,
     setup::{self, Setup},
     synchronous::{self, Script},
@@ -113,7 +113,9 @@ fn play(
     script: &mut Option<Script>,
     rng: Rng,
 ) -> Result<(String, Vec<String>), String> {
-    if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
+    if setup.makes_clean_copies {
+        return clean_copy::play(setup, rng);
+    } else if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
         return synchronous::play(setup, script, rng);
     } else if setup.is_lean() {
         return peers::play(setup, rng);

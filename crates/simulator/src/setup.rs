@@ -96,6 +96,8 @@ pub(crate) struct Setup {
     pub(crate) has_long_transactions: bool,
     /// A lean day of transactions on an asynchronous chain.
     pub(crate) is_lagging: bool,
+    /// A day of nothing but [clean copies](crate::clean_copy).
+    pub(crate) makes_clean_copies: bool,
     pub(crate) synchronous: Option<Synchronous>,
     /// With `without_standby: refuse`. Only [`Synchronous::Clean`] has that key.
     pub(crate) refuses_without_standby: bool,
@@ -337,6 +339,7 @@ impl Setup {
             excludes_orders: false,
             has_long_transactions: false,
             is_lagging: false,
+            makes_clean_copies: false,
             has_topic_ids: true,
             dialects: [Dialect::Kafka; 2],
             has_world: false,

@@ -108,7 +108,7 @@ impl Stage {
 
     pub(crate) fn start_instance(&mut self, instance: usize) {
         let terminate = CancellationToken::new();
-        let run = instance::run(self.setup.config(instance), self.setup.ignores_permit, terminate.clone());
+        let run = instance::run(self.setup.clone(), instance, terminate.clone());
         self.instances.insert(instance, (terminate, self.machine.spawn(&process(instance), run)));
     }
 

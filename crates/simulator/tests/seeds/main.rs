@@ -1,5 +1,6 @@
 //! The seeds and cases of the gate, and the searches that show what the judge finds.
 
+mod clean_copies;
 mod dialects;
 
 use pointsman_core::log::Rule;
