@@ -10,8 +10,6 @@ mod keys;
 mod metrics;
 mod model;
 mod monitor;
-#[cfg(test)]
-mod sample;
 
 use crate::{args::AdminArgs, error::Error, http::Server, screen::terminal};
 use keys::Ui;
@@ -90,3 +88,6 @@ fn ask(server: &Server) -> Result<(String, String), String> {
     let get = |path| server.get_within(path, ANSWER).map_err(|error| error.to_string());
     Ok((get("/v1/status")?, get("/metrics")?))
 }
+
+#[cfg(test)]
+mod sample;

@@ -109,7 +109,7 @@ pub(crate) struct Producer {
 
 /// An operator has dealt with a report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "FailoverClosed")]
+#[schemars(inline)]
 pub(crate) struct Closed {
     /// Unix time in milliseconds.
     pub(crate) at_ms: u64,

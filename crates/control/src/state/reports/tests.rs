@@ -1,3 +1,5 @@
+//! Tests of the reports of failovers.
+
 use super::{
     facts::{Ending, Facts, Found, Gap, Kind, Records},
     rows::Fate,
