@@ -33,7 +33,11 @@ pub(super) const RECORDS: Family = family(
 );
 
 /// Those with an open report.
-fn each_chain(input: &Input<'_>, page: &mut Page, write: fn(&mut Page, &[(&str, &str)], &[ReportSummary])) {
+fn each_chain(
+    input: &Input<'_>,
+    page: &mut Page,
+    write: impl Fn(&mut Page, &[(&str, &str)], &[ReportSummary]),
+) {
     for virtual_cluster in &input.status.virtual_clusters {
         for (name, chain) in virtual_cluster.chains().filter(|(_, chain)| !chain.failover_reports.is_empty())
         {

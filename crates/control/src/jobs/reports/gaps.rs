@@ -116,7 +116,7 @@ pub(super) async fn read_times(view: &View, facts: &Facts, times: &mut BTreeMap<
             match timestamp(&mut brokers, gap, before.real).await {
                 Ok(found) => times.extend(found.map(|ms| (gap.key(), ms))),
                 Err(why) => {
-                    tracing::debug!("the last copied record of topic {} is not read: {why}", gap.topic)
+                    tracing::debug!("the last copied record of topic {} is not read: {why}", gap.topic);
                 }
             }
         }
