@@ -8,7 +8,7 @@ use crate::{
     applications::READERS,
     change::{At, Change, LONG, SHORT},
     plan::{self, Ending, Event, Fault, Impairment, Plant, Step},
-    setup::{self, Setup, Synchronous},
+    setup::{self, CleanCopies, Setup, Synchronous},
     synchronous::{self, Script},
     variety::Variety,
 };
@@ -56,7 +56,7 @@ const JOINS_AND_SWITCHES: &[Step] = &[
 const RARE: &[Case] = &[
     case("switch-while-members-join", plain, JOINS_AND_SWITCHES),
     case("switch-without-a-copy-while-members-join", uncopied, JOINS_AND_SWITCHES),
-    case("clean-copy", |usual| Setup { makes_clean_copies: true, prefix: "", ..world(usual) }, &[]),
+    case("clean-copy", |usual| cleaned(usual, CleanCopies::Held), &[]),
     case("destroyed-for-good", plain, &[DESTROY]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
@@ -332,6 +332,7 @@ const FAILING: &[Case] = &[
         uncopied,
         &[sleep(8).pause(4_000), SWITCH.pause(0), LOSE_STANDBY.pause(10_000), RETURN],
     ),
+    case("clean-copy-and-a-forced-switch", |usual| cleaned(usual, CleanCopies::Moved), &[]),
     case("old-cluster-fails-after-a-switch", plain, &[SWITCH.pause(0), LOSE_STANDBY.pause(8_000), RETURN]),
     case(
         "switch-points-fail-over-and-back",
@@ -399,6 +400,10 @@ fn refusing(usual: Setup) -> Setup {
 
 fn world(usual: Setup) -> Setup {
     Setup { has_world: true, has_large_records: false, ..plain(usual) }
+}
+
+fn cleaned(usual: Setup, events: CleanCopies) -> Setup {
+    Setup { clean_copies: Some(events), prefix: "", ..world(usual) }
 }
 
 fn patient(usual: Setup, brokers: u16) -> Setup {

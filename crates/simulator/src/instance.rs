@@ -72,7 +72,7 @@ pub(crate) async fn run(setup: Setup, instance: usize, terminate: CancellationTo
         access,
         tasks: tasks.clone(),
     };
-    if setup.makes_clean_copies {
+    if setup.clean_copies.is_some() {
         let resumed = resume::run(control.handle(), control.snapshots(), api.metrics.clone(), clock);
         tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(resumed)));
     }

@@ -113,7 +113,7 @@ fn play(
     script: &mut Option<Script>,
     rng: Rng,
 ) -> Result<(String, Vec<String>), String> {
-    if setup.makes_clean_copies {
+    if setup.clean_copies.is_some() {
         return clean_copy::play(setup, rng);
     } else if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
         return synchronous::play(setup, script, rng);

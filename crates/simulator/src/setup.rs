@@ -97,7 +97,7 @@ pub(crate) struct Setup {
     /// A lean day of transactions on an asynchronous chain.
     pub(crate) is_lagging: bool,
     /// A day of nothing but [clean copies](crate::clean_copy).
-    pub(crate) makes_clean_copies: bool,
+    pub(crate) clean_copies: Option<CleanCopies>,
     pub(crate) synchronous: Option<Synchronous>,
     /// With `without_standby: refuse`. Only [`Synchronous::Clean`] has that key.
     pub(crate) refuses_without_standby: bool,
@@ -131,6 +131,15 @@ pub(crate) struct Peers {
     is_lean: bool,
     has_partitions: bool,
     failsafe_timeout: Duration,
+}
+
+/// What can strike a clean copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CleanCopies {
+    /// Crashes, cancellations and planned switches.
+    Held,
+    /// Also forced switches and lost clusters. Some of these days fail: see the guide on leaving.
+    Moved,
 }
 
 /// A day with `replication: synchronous`.
@@ -339,7 +348,7 @@ impl Setup {
             excludes_orders: false,
             has_long_transactions: false,
             is_lagging: false,
-            makes_clean_copies: false,
+            clean_copies: None,
             has_topic_ids: true,
             dialects: [Dialect::Kafka; 2],
             has_world: false,

@@ -40,7 +40,7 @@ pub(crate) struct LeaveArgs {
     /// Do not ask before a clean copy. It asks only at a terminal
     #[arg(long, requires = "clean")]
     pub(crate) yes: bool,
-    /// Finish a clean copy although the topic has lost records since it began, or give up one that cannot go on after a forced switch
+    /// Finish a clean copy although the topic has lost records since it began, or give up one that is cancelled or cannot go on after a forced switch
     #[arg(long, requires = "clean")]
     pub(crate) accept_loss: bool,
     /// The virtual cluster [default: the only one, or main]

@@ -69,7 +69,7 @@ fn a_loss_outlasts_a_restart_and_an_empty_cluster_until_it_is_closed() {
         assert!(error.contains(cause), "{error}");
     }
 
-    world.command("failover reports close 1 --reason resent").expect("it is closed");
+    until(|| world.command("failover reports close 1 --reason resent"));
 
     until_mentioned(&world, "status", false);
     world.until_logged("failovers/1/close");
@@ -159,7 +159,7 @@ fn a_fleet_has_one_report_that_outlasts_its_leader_and_that_any_instance_closes(
     until_mentioned(&world, "status", true);
     world.spawn(&state(std::slice::from_ref(&etcd), host(2), "on_state_loss: fence"));
     until_mentioned(&world, "status", true);
-    world.command("failover reports close 1").expect("it is closed");
+    until(|| world.command("failover reports close 1"));
     let closed =
         world.instances[1].until(|status| status["virtual_clusters"][0]["failover_reports"].is_null());
     closed.expect("no report is open");

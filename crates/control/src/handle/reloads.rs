@@ -5,12 +5,17 @@ use serde::{Deserialize, Serialize};
 use std::{
     collections::VecDeque,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
-use tokio::sync::Notify;
+use tokio::{
+    sync::{Notify, watch},
+    time::timeout,
+};
 
 const WORD: &str = "/reload ";
 /// Orders that are remembered, so that a repetition reloads nothing.
 const KEPT: usize = 16;
+const ANSWER_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Order {
@@ -34,6 +39,7 @@ pub(crate) struct Reloaded {
 pub(crate) struct Orders {
     all: Mutex<VecDeque<(Order, Option<Reloaded>)>>,
     news: Notify,
+    finished: watch::Sender<()>,
 }
 
 impl Order {
@@ -47,18 +53,25 @@ impl Order {
 }
 
 impl Orders {
-    /// The outcome as JSON, which is `null` until the reload has ended.
-    pub(crate) fn answer(&self, order: Order) -> String {
+    /// The outcome as JSON, or `null` if the reload takes longer. One query has to be enough, because a silent instance makes it slow.
+    pub(crate) async fn answer(&self, order: &Order) -> String {
+        let mut finished = self.finished.subscribe();
+        drop(timeout(ANSWER_WAIT, finished.wait_for(|()| self.outcome(order).is_some())).await);
+        serde_json::json!(self.outcome(order)).to_string()
+    }
+
+    /// Takes the order if it is new.
+    fn outcome(&self, order: &Order) -> Option<Reloaded> {
         let mut all = self.locked();
         if let Some((_, outcome)) = all.iter().find(|(known, _)| known.id == order.id) {
-            return serde_json::json!(outcome).to_string();
+            return outcome.clone();
         }
         if all.len() >= KEPT {
             all.pop_front();
         }
-        all.push_back((order, None));
+        all.push_back((order.clone(), None));
         self.news.notify_one();
-        "null".into()
+        None
     }
 
     /// Waits for an order without an outcome.
@@ -77,6 +90,7 @@ impl Orders {
         if let Some((_, outcome)) = self.locked().iter_mut().find(|(order, _)| order.id == id) {
             *outcome = Some(reloaded);
         }
+        self.finished.send_replace(());
     }
 
     fn locked(&self) -> MutexGuard<'_, VecDeque<(Order, Option<Reloaded>)>> {

@@ -21,6 +21,8 @@ pub struct ServedChain {
     /// Whether it can move without a command.
     pub(crate) is_automatic: bool,
     pub(crate) holds: Holds,
+    /// False: this instance has no lease, so the holds may be outdated.
+    pub(crate) has_permit: bool,
     pub(crate) unfinished_copies: UnfinishedCopies,
     /// `None`: nobody looks for its direct clients.
     pub(crate) direct: Option<DirectCell>,

@@ -73,6 +73,8 @@ pub struct CopyProgress {
     pub is_replacing: bool,
     /// The chain has changed its cluster meanwhile. The former one can have batches that the present one lacks.
     pub has_moved: bool,
+    /// One can have more of a copy than another that takes over, and would deliver that as late records.
+    pub has_several_standbys: bool,
     /// Other records may lie among the copies. Only their own cluster can tell them apart.
     pub is_mixed: bool,
 }

@@ -10,7 +10,7 @@ use crate::{
     operator::items,
     plan::Fault,
     requests::Request,
-    setup::{PARTITIONS, Setup},
+    setup::{CleanCopies, PARTITIONS, Setup},
     stage::{PATIENCE, Stage},
     sys,
 };
@@ -79,8 +79,7 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
     day.check("after a switch")?;
     day.clean_rest()?;
     day.check("after the last copy")?;
-    // A cluster that is left while its retention is lifted can pass that on as a user's change.
-    day.check_active(events.iter().any(|event| matches!(event, Event::ForcedSwitch | Event::Loss { .. })))?;
+    day.check_active()?;
     Ok((format!("{:.0?}, {events:?}, digest {:016x}", sys::now(), sys::digest()), Vec::new()))
 }
 
@@ -125,7 +124,12 @@ impl Day {
         let mut events = Vec::new();
         for _ in 0..=usize::from(self.stage.rng.chance(35)) {
             self.await_moment()?;
-            let event = EVENTS[self.stage.rng.below(if self.has_lost { 2 } else { EVENTS.len() })];
+            let possible = match self.stage.setup.clean_copies {
+                _ if self.has_lost => 2,
+                Some(CleanCopies::Moved) => EVENTS.len(),
+                _ => 3,
+            };
+            let event = EVENTS[self.stage.rng.below(possible)];
             log::note(&format!("event: {event:?}"));
             self.strike(event, instance)?;
             events.push(event);
@@ -264,13 +268,13 @@ impl Day {
     }
 
     /// A direct reader gets the same, and retention and compaction are on again.
-    fn check_active(&mut self, may_keep_all: bool) -> Result<(), String> {
+    fn check_active(&mut self) -> Result<(), String> {
         let active = self.stage.active(0)?;
         let servers = self.stage.setup.servers(active);
         self.check_at(servers.clone()).map_err(|why| format!("on {active}: {why}"))?;
         let mut direct = Client { stage: &mut self.stage, servers };
         let found = [direct.setting(TABLE, "cleanup.policy")?, direct.setting(LOG, "retention.ms")?];
-        (found[0] == "compact" && (may_keep_all || found[1] != "-1"))
+        (found[0] == "compact" && found[1] != "-1")
             .then_some(())
             .ok_or_else(|| format!("{active} has the settings {found:?}"))
     }

@@ -3,12 +3,12 @@
 use super::simulate;
 
 #[test]
-fn a_clean_copy_goes_on_after_a_forced_switch() {
-    simulate("--case clean-copy --seed 4");
+fn a_group_skips_nothing_of_a_table_whose_clean_copy_goes_on_after_a_forced_switch() {
+    simulate("--case clean-copy-and-a-forced-switch --seed 85");
 }
 
 #[test]
 #[ignore = "needs minutes"]
-fn no_event_at_any_step_of_a_clean_copy_loses_or_doubles_a_record() {
+fn no_crash_cancellation_or_planned_switch_lets_a_clean_copy_lose_or_double_a_record() {
     simulate("--case clean-copy --seeds 0..200");
 }

@@ -45,7 +45,7 @@ enum Outcome {
     Cancelled,
     /// For this reason.
     Unchanged(Fault),
-    /// The operator accepts the topic as a switch has left it.
+    /// The operator accepts the topic as it is.
     GivenUp,
 }
 
@@ -179,8 +179,18 @@ async fn attempt(
     for log in &logs {
         begun.extend(progress::is_begun(site, &progress, log).await?.then(|| log.clone()));
     }
+    // An earlier attempt can have sent the next one a batch that no reader sees yet.
+    let is_next = |log: &&TopicPartition| {
+        !begun.contains(*log) && progress::copies_start(site, &progress, log).is_some()
+    };
+    let next = logs.iter().find(is_next).cloned();
+    begun.extend(next);
+    if job.is_cancelled && accept_loss && !begun.is_empty() {
+        give_up(site, topic, &progress);
+        return Ok(Outcome::GivenUp);
+    }
     let mut standbys = following(site, &logs);
-    let prepared = match (stored, progress::find_copies(site, topic, &progress).await?) {
+    let prepared = match (stored, progress::find_copies(site, topic, &progress, job.is_cancelled).await?) {
         (Err(why), _) => Err(why),
         _ if job.is_cancelled && begun.is_empty() => Err(Fault::lasting(CANCELLED)),
         (_, Ok(copies))
@@ -266,6 +276,7 @@ async fn append_all(
     let limit = present.iter().find(|setting| setting.name == "max.message.bytes");
     let batch_bytes = limit.and_then(|limit| limit.value.as_ref()?.parse().ok()).unwrap_or(usize::MAX);
     let is_cancelled = job::owned(site, topic).await?.is_cancelled;
+    progress.has_several_standbys |= site.chain.standbys.len() > 1;
     for log in due.iter().filter(|log| !is_cancelled || begun.contains(**log)) {
         if let Some(start) = progress::copies_start(site, progress, log).filter(|_| begun.contains(*log)) {
             let own_start = start.max(site.log(log).open().real);
@@ -451,6 +462,7 @@ async fn append(
             .await?;
         for (batch, meant) in batches {
             let offset = retried!(site, async {
+                job::owned_now(site, &log.0).await?;
                 let (side, mut admin) = site.brokers.admin(site.chain.active.leader(log)?).await?;
                 side.part(
                     side.ask(admin.produce(&[(log.clone(), batch.clone())], ACKS_MS)).await?.remove(log),
@@ -507,7 +519,14 @@ async fn translate(
         }
         let start = site.offsets(log).await?.start;
         let offsets = Vec::from_iter(due.iter().map(|(_, commit)| commit.offset));
-        let counts = kept_before(site, progress, log, start..copy.start, &offsets).await?;
+        let mut counts = kept_before(site, progress, log, start..copy.start, &offsets).await?;
+        // A count of other originals could skip records.
+        if progress::is_of_former_term(site, progress, log) {
+            for (group, _) in &due {
+                tracing::warn!(?group, %topic, partition = log.1, "after the switch the group reads the clean copy from its start");
+            }
+            counts.fill(0);
+        }
         for ((group, commit), read) in due.into_iter().zip(counts) {
             let offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
             site.commit(group, &Commits::from([(log.clone(), Commit { offset, ..commit.clone() })])).await?;

@@ -47,7 +47,12 @@ pub(super) async fn all(site: &mut Site<'_>) -> Result<BTreeMap<Arc<str>, CleanC
 
 /// Fails if another attempt has taken over. Otherwise two could each make a copy, and one would delete the originals that the other reads.
 pub(super) async fn owned(site: &mut Site<'_>, topic: &str) -> Result<CleanCopy, Fault> {
-    let job = all(site).await?.remove(topic).filter(|job| job.attempt == site.id);
+    retried!(site, owned_now(site, topic))
+}
+
+/// The same without patience, for each attempt of a write.
+pub(super) async fn owned_now(site: &mut Site<'_>, topic: &str) -> Result<CleanCopy, Fault> {
+    let job = site.present().await?.holds.clean_copies.remove(topic).filter(|job| job.attempt == site.id);
     job.ok_or_else(|| Fault::lasting("another instance has taken over: let it end"))
 }
 

@@ -64,6 +64,11 @@ pub(super) async fn is_begun(
     Ok(is_whole || progress.has_moved || progress.is_mixed || site.offsets(log).await?.end > start)
 }
 
+/// Whether the whole copy of a partition was made of another cluster's originals.
+pub(super) fn is_of_former_term(site: &Site<'_>, progress: &CopyProgress, log: &TopicPartition) -> bool {
+    of(progress, log).and_then(|known| known.whole).is_some_and(|whole| whole.term != site.chain.term)
+}
+
 /// The offset behind the originals, once that is stored.
 pub(super) fn copies_start(site: &Site<'_>, progress: &CopyProgress, log: &TopicPartition) -> Option<i64> {
     Some(offset_of(&site.log(log), of(progress, log)?.originals_end?))
@@ -77,7 +82,10 @@ pub(super) fn original(
     offsets: Range<i64>,
 ) -> Result<Original, Fault> {
     let all = Original::new(&site.log(log), offsets).ok_or_else(|| Fault::lasting(REORDERED))?;
-    Ok(all.without(&carried(site, progress, log)))
+    Ok(match copies_start(site, progress, log).filter(|_| progress.has_moved) {
+        Some(start) => all.without_copies(start..site.log(log).open().real),
+        None => all,
+    })
 }
 
 /// The whole copies that the active cluster has. The inner error says why the job cannot go on there.
@@ -85,18 +93,28 @@ pub(super) async fn find_copies(
     site: &mut Site<'_>,
     topic: &Arc<str>,
     progress: &CopyProgress,
+    is_cancelled: bool,
 ) -> Result<Result<Copies, String>, Fault> {
     let mut copies = Copies::new();
     for &PartitionProgress { index, originals_end, whole } in &progress.partitions {
         let log = (topic.clone(), index);
-        if let Some(why) = topics::obstacle(site, &log, originals_end) {
+        if is_cancelled && originals_end.is_none() {
+            continue;
+        } else if let Some(why) = topics::obstacle(site, &log, originals_end) {
             return Ok(Err(why));
         }
         let present = site.offsets(&log).await?;
+        // Each cluster has compacted and expired other originals, so groups get their places only in a copy of this one's.
+        let whole = whole.filter(|whole| whole.term == site.chain.term || progress.is_replacing);
         match whole.and_then(|whole| find(site, &log, whole, present.start)) {
             Some(copy) => drop(copies.insert(log, copy)),
             None if whole.is_some() && progress.is_replacing => {
                 return Ok(Err(format!("the cluster lacks a part of the copy of partition {index}")));
+            }
+            None if progress.has_moved && progress.has_several_standbys && originals_end.is_some() => {
+                return Ok(Err(format!(
+                    "another standby may deliver a part of the copy of partition {index} late"
+                )));
             }
             None if progress.has_moved && has_other_records(site, progress, &log, present).await? => {
                 return Ok(Err(format!("a producer has written to partition {index} amid its copy")));

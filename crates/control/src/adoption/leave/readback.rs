@@ -26,7 +26,7 @@ pub(super) async fn check_abandoned(
         let (headers, next) = site.read((log, from), true, headers).await?;
         for (base, header) in headers {
             let Some(base) = base else {
-                is_mixed |= header.base_offset >= copies_start;
+                is_mixed |= header.base_offset >= copies_start && Run::of(&header).is_none();
                 continue;
             };
             // Compaction always removes the doubled first record.

@@ -15,7 +15,7 @@ pub(crate) struct Order {
     pub(crate) clean: bool,
     /// End the clean copies of the named topics with the partitions that they have begun. The step does nothing else.
     pub(crate) cancel: bool,
-    /// Finish a clean copy although the topic has lost records since it began, or give up one that cannot go on after a forced switch.
+    /// Finish a clean copy although the topic has lost records since it began, or give up one that is cancelled or cannot go on after a forced switch.
     pub(crate) accept_loss: bool,
     /// The attempt that this step continues by itself. It makes no copy if that one has ended.
     #[serde(skip)]

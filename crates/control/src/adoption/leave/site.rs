@@ -106,8 +106,8 @@ impl<'a> Site<'a> {
     pub(super) async fn present(&mut self) -> Result<ServedChain, Fault> {
         let chains =
             self.handle.ask(Request::Served).await.map_err(|error| Fault::lasting(error.to_string()))?;
-        let chain = chains.into_iter().find(|chain| chain.id == self.chain.id);
-        chain.ok_or_else(|| Fault::transient("no cluster is active"))
+        let chain = chains.into_iter().find(|chain| chain.id == self.chain.id && chain.has_permit);
+        chain.ok_or_else(|| Fault::transient("no cluster is active, or this instance has no lease"))
     }
 
     pub(super) fn log(&self, (topic, index): &TopicPartition) -> log::Log {

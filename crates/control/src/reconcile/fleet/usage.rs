@@ -103,17 +103,20 @@ impl Fleet {
             let (metrics, name) = (local.around.metrics.clone(), self.member.name().clone());
             let archive = self.migrations.handle.archive.clone();
             let (audit, answer) = (local.around.audit.clone(), local.around.answer);
-            let reloaded =
-                Order::parse(&parameters).map(|order| self.migrations.handle.reloads.answer(order));
-            local.around.tasks.spawn_blocking(move || {
-                let text = reloaded
-                    .unwrap_or_else(|| answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()));
+            let send = move |text: String| {
                 let text = Vec::from_iter(text.chars());
                 for (index, part) in text.chunks(PART).enumerate() {
                     let place = (index, text.len().div_ceil(PART));
                     journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));
                 }
-            });
+            };
+            if let Some(order) = Order::parse(&parameters) {
+                let reloads = self.migrations.handle.reloads.clone();
+                local.around.tasks.spawn(async move { send(reloads.answer(&order).await) });
+            } else {
+                let work = move || send(answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()));
+                local.around.tasks.spawn_blocking(work);
+            }
         }
     }
 }

@@ -109,6 +109,7 @@ impl Chain {
     ) -> Effects {
         self.check_recovery(cx);
         let is_required = self.requires_recovery();
+        let covers_all = self.copy.synchronous.topics.is_empty() && self.copy.exclude.is_empty();
         let Self { id, one_log: Some(logs), .. } = self else { return Effects::NONE };
         if logs.copiers.recovery.take_if(|(own, _)| *own == since).is_none() {
             return Effects::NONE;
@@ -141,7 +142,7 @@ impl Chain {
             "the journal is replayed, and {} open transactions go on",
             recovered.continued.len()
         );
-        let has_all = is_required && logs.sync.members.unprotected().next().is_none();
+        let has_all = is_required && covers_all && logs.sync.members.unprotected().next().is_none();
         let topics = Arc::make_mut(&mut logs.topics);
         topics.set_replay(ReplayStage::Accepted, Some(&recovered.replay));
         if has_all && recovered.aborted.is_empty() {

@@ -33,6 +33,12 @@ pub(in super::super) fn served_chains(reconciler: &Reconciler) -> Vec<ServedChai
             is_automatic: (chain.machine.fails_over() || chain.machine.may_fail_back())
                 && !standbys.is_empty(),
             holds: chain.machine.holds().clone(),
+            has_permit: reconciler.context_of(chain).fleet.is_none_or(|fleet| {
+                matches!(
+                    fleet.permit.at(crate::clock::Clock::boot_time()),
+                    pointsman_core::fleet::Permission::Serve(_)
+                )
+            }),
             unfinished_copies: chain.unfinished_copies.clone(),
             direct: (chain.wants_copies() && reconciler.config.readiness.enabled)
                 .then(|| chain.direct.clone()),

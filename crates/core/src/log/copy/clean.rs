@@ -24,6 +24,8 @@ pub struct Original {
     pub offsets: Range<i64>,
     /// Those that clients of Pointsman get, in order.
     shown: Vec<Range<i64>>,
+    /// See [`Self::without_copies`].
+    carried_from: i64,
     /// No copy lies behind this offset.
     pub copies_end: i64,
     /// Whether clients of Pointsman see the cluster's offsets.
@@ -45,19 +47,18 @@ impl Original {
             copies_end: open.real.saturating_add(overdue).min(offsets.end),
             offsets: offsets.clone(),
             shown,
+            carried_from: i64::MAX,
         })
     }
 
-    /// The same without these offsets, which hold the copy of an unfinished copy.
+    /// The same without what the copier has made of an unfinished copy: these offsets, and its batches that have landed behind them.
     #[must_use]
-    pub fn without(self, copies: &Range<i64>) -> Self {
-        if copies.is_empty() {
-            return self;
-        }
-        let parts = |shown: &Range<i64>| {
-            [shown.start..shown.end.min(copies.start), shown.start.max(copies.end)..shown.end]
-        };
-        Self { shown: self.shown.iter().flat_map(parts).filter(|part| !part.is_empty()).collect(), ..self }
+    pub fn without_copies(self, copies: Range<i64>) -> Self {
+        let end = copies.end.max(copies.start);
+        let parts =
+            |shown: &Range<i64>| [shown.start..shown.end.min(copies.start), shown.start.max(end)..shown.end];
+        let shown = self.shown.iter().flat_map(parts).filter(|part| !part.is_empty()).collect();
+        Self { shown, carried_from: copies.start, ..self }
     }
 
     /// The highest timestamp among the records that [`kept`](Self::kept) lists.
@@ -116,7 +117,11 @@ impl Original {
         mut visit: impl FnMut(&FetchedBatch<'_>, &Record<'_>) -> Result<(), BadBatch>,
     ) -> Result<(), BadBatch> {
         // A finished copy has deleted its own first offset.
-        let is_abandoned = |batch: &FetchedBatch<'_>| batch.clean_base() >= Some(self.offsets.start);
+        let is_abandoned = |batch: &FetchedBatch<'_>| {
+            let is_carried =
+                batch.header.base_offset >= self.carried_from && Run::of(&batch.header).is_some();
+            is_carried || batch.clean_base() >= Some(self.offsets.start)
+        };
         let is_shown = |offset| {
             (from..self.offsets.end).contains(&offset)
                 && self.shown.iter().any(|shown| shown.contains(&offset))

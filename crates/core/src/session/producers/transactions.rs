@@ -150,7 +150,8 @@ impl Session {
         let (term, next) = chain.commits.holders.repeated_commit(producer)?;
         let replicated = chain.one_log.as_ref().filter(|_| chain.replication == Replication::Asynchronous);
         let is_kept = replicated.is_none_or(|logs| {
-            logs.topics.handed_over().is_some_and(|left| ids.in_term(left).term() == term)
+            ids.follows(term)
+                && logs.topics.handed_over().is_some_and(|left| ids.in_term(left).term() == term)
         });
         is_kept.then_some(next)
     }
