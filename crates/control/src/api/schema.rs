@@ -44,6 +44,10 @@ fn check(document: &Value, schema: &Value, value: &Value, path: &str, faults: &m
                 match properties.get(name) {
                     Some(schema) => check(document, schema, field, &format!("{path}.{name}"), faults),
                     None if schema["additionalProperties"] == true => {}
+                    None if schema["additionalProperties"].is_object() => {
+                        let each = &schema["additionalProperties"];
+                        check(document, each, field, &format!("{path}.{name}"), faults);
+                    }
                     None => faults.push(format!("{path}.{name}: not described")),
                 }
             }
