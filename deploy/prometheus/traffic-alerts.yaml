@@ -1,4 +1,4 @@
-# Alert rules about traffic; docs/guide/traffic.md lists them. Adjust the thresholds, which are in bytes per second.
+# Alert rules about traffic; docs/reference/traffic.md lists them. Adjust the thresholds, which are in bytes per second.
 groups:
   - name: pointsman-traffic
     rules:

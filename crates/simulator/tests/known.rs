@@ -1,8 +1,8 @@
-//! The faults that Pointsman still has: each case shows its fault, and the page Guarantees names each case.
+//! The faults that Pointsman still has: each case shows its fault, and the reference names each case.
 
 use std::{collections::BTreeSet, fs, ops::Range, process::Command};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/guarantees.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/guarantees.md");
 
 struct Known {
     case: String,

@@ -14,15 +14,15 @@ env: []
 
 # More than one needs `fleet`.
 replicas: 1
-# A Deployment whose pods decide as one, with their state in your etcd: docs/guide/fleet.md.
+# A Deployment whose pods decide as one, with their state in your etcd: docs/reference/fleet.md.
 fleet:
   enabled: false
   etcd: {}                    # as `state.etcd`, e.g. { endpoints: [etcd-0.etcd:2379] }; empty: `config.state` has it
   decide: majority            # or leader
   onStateLoss: ""             # fence or serve; empty: fence with replication or one log, and otherwise serve
   peerPort: 9903              # the pods talk to each other here; 0: they do not
-  failsafeTimeout: 1h         # with fence: how long they serve without etcd, see docs/guide/failsafe.md
-  # An upgrade stops each old pod only while `pointsman readiness` says ready: docs/guide/kubernetes.md.
+  failsafeTimeout: 1h         # with fence: how long they serve without etcd, see docs/reference/failsafe.md
+  # An upgrade stops each old pod only while `pointsman readiness` says ready: docs/reference/kubernetes.md.
   waitForProtection: false
   # Opens the peer port to these pods only, and the ports of clients, metrics and the console to `from`. It closes all others.
   networkPolicy:
@@ -30,7 +30,7 @@ fleet:
     from: []                  # as in a NetworkPolicy; empty: everybody
   maxUnavailable: 1           # of the PodDisruptionBudget
   spreadOver: [topology.kubernetes.io/zone, kubernetes.io/hostname]
-# Replace the pod when `config` changes. With false, reload it: docs/guide/kubernetes.md.
+# Replace the pod when `config` changes. With false, reload it: docs/reference/kubernetes.md.
 restartOnChange: true
 
 image:

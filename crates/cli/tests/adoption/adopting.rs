@@ -13,7 +13,9 @@ pub(super) fn install(site: &mut Site, guide: &Guide) {
     for user in ["billing", "eve"] {
         guide.step("users add").with("billing", user).run(site);
     }
-    guide.step("pointsman init").exits(site, &[0, 3]);
+    // This etcd has neither TLS nor users.
+    let etcd_login = " --etcd-ca-file etcd-ca.pem --etcd-user pointsman --etcd-password-file etcd-password";
+    guide.step("pointsman init").with(etcd_login, "").exits(site, &[0, 3]);
     for words in ["pointsman rights", "rights.sh primary", "rights.sh secondary"] {
         guide.step(words).run(site);
     }

@@ -13,7 +13,7 @@ pub(super) fn replace_primary(site: &mut Site, guide: &Guide) {
     site.order(&format!("start {} {WRITERS}", site.proxied(1)));
     assert_sound(site, &[]);
     site.set_failover(guide, "failback: manual");
-    Guide::open("adopting").step("failover resume").run(site);
+    Guide::open("guide/adopting").step("failover resume").run(site);
 
     let primary = &mut site.clusters[PRIMARY];
     primary.replace().and_then(|()| primary.wait_ready()).expect("an empty cluster");
@@ -39,7 +39,7 @@ pub(super) fn fail_over_with_late_records(site: &mut Site, guide: &Guide) {
     site.order(&format!("start {} payments shipping", site.proxied(0)));
     site.order("await_writes");
     site.order(&format!("assert_denied {}", site.proxied(0)));
-    Guide::open("leaving").step("--dry-run").fails_with(site, "primary may have late records");
+    Guide::open("guide/leaving").step("--dry-run").fails_with(site, "primary may have late records");
     site.restart(PRIMARY);
 }
 

@@ -16,7 +16,7 @@ pub(super) struct Step(pub(super) String);
 
 impl Guide {
     pub(super) fn open(name: &str) -> Self {
-        let page = format!("docs/guide/{name}.md");
+        let page = format!("docs/{name}.md");
         let all = docs::commands().expect("the pages").into_iter();
         let lines =
             Vec::from_iter(all.filter(|found| found.place.starts_with(&page)).map(|found| found.line));

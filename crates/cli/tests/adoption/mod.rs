@@ -30,7 +30,8 @@ fn applications_move_from_kafka_3_to_4_and_pointsman_is_removed() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let test = "applications_move_from_kafka_3_to_4_and_pointsman_is_removed";
     let Some(mut site) = Site::start(test, Release::V39) else { return };
-    let guides @ [adopt, moving, leave] = &["adopting", "moving", "leaving"].map(Guide::open);
+    let guides @ [adopt, moving, leave] =
+        &["guide/adopting", "reference/moving", "guide/leaving"].map(Guide::open);
 
     adopting::install(&mut site, adopt);
     adopting::assert_direct_clients_are_named(&site, adopt, moving);
@@ -61,7 +62,7 @@ fn leaving_works_after_a_replaced_cluster_and_a_failover_with_late_records() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let test = "leaving_works_after_a_replaced_cluster_and_a_failover_with_late_records";
     let Some(mut site) = Site::start(test, Release::Current) else { return };
-    let [adopt, guide, leave] = &["adopting", "disaster", "leaving"].map(Guide::open);
+    let [adopt, guide, leave] = &["guide/adopting", "guide/disaster", "guide/leaving"].map(Guide::open);
     adopting::install(&mut site, adopt);
     adopting::move_applications(&site, adopt);
 

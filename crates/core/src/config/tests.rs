@@ -11,7 +11,7 @@ mod replication;
 mod routes;
 mod zones;
 
-/// The complete highly available setup of the documentation, verbatim.
+/// The smallest file with two clusters and automatic failover.
 const SMALL: &str = "\
 clusters:
   primary:   { bootstrap_servers: [kafka-a0:9092, kafka-a1:9092, kafka-a2:9092] }
@@ -408,7 +408,9 @@ fn docs_configuration_md_shows_a_valid_file_and_the_true_defaults() {
     let page = include_str!("../../../../docs/reference/configuration.md");
     let blocks = yaml_blocks(page);
     let [small, every_key, tls, passthrough] = blocks[..] else { panic!("expected four files") };
-    assert_eq!(small, SMALL);
+    let small = parse(small).expect("the page shows a valid file");
+    assert_eq!(small.virtual_clusters[0].replication, Replication::Asynchronous, "the first file strands no records");
+    assert!(small.warnings().is_empty(), "{:?}", small.warnings());
 
     let mut shown = parse(every_key).expect("the page shows a valid file");
 
@@ -446,7 +448,7 @@ virtual_clusters: { main: { listen: 127.0.0.1:9092, chain: [primary] } }
 
 #[test]
 fn docs_passthrough_md_shows_a_valid_file() {
-    let page = include_str!("../../../../docs/guide/passthrough.md");
+    let page = include_str!("../../../../docs/reference/passthrough.md");
     let blocks = yaml_blocks(page);
     let [ports, names] = blocks[..] else { panic!("expected a file and a part of it") };
     assert_eq!(parse(ports).expect("a valid file").virtual_clusters[0].slots, 5);
@@ -466,12 +468,14 @@ fn going_without_a_state_is_said_in_the_file_and_warned_of() {
 }
 
 #[test]
-fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning() {
-    let blocks = yaml_blocks(include_str!("../../../../docs/guide/quick-start.md"));
-    assert!(blocks.len() >= 4, "{blocks:?}");
-    for file in blocks {
+fn docs_show_the_recommended_set_up_with_no_warning_for_each_kind_of_broker() {
+    let whole = yaml_blocks(include_str!("../../../../docs/guide/configure.md"))[0];
+    let rest = &whole[whole.find("virtual_clusters:").expect("a whole file")..];
+    let hosted = yaml_blocks(include_str!("../../../../docs/reference/brokers.md"));
+    assert!(hosted.len() >= 3, "{hosted:?}");
+    for file in hosted.iter().map(|clusters| format!("{clusters}{rest}")).chain([whole.to_owned()]) {
         let set = |name: &str| Some(format!("value of {name}"));
-        let config = Config::parse_with(file, "pointsman.yaml", Path::new("/etc/pointsman"), &set);
+        let config = Config::parse_with(&file, "pointsman.yaml", Path::new("/etc/pointsman"), &set);
         let config = config.unwrap_or_else(|e| panic!("{e}\n{file}"));
         let (warnings, security) = (config.warnings(), &config.virtual_clusters[0].security);
         assert!(
@@ -485,7 +489,7 @@ fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning() {
 
 #[test]
 fn docs_fleet_md_shows_every_key_of_the_state_in_etcd() {
-    let blocks = yaml_blocks(include_str!("../../../../docs/guide/fleet.md"));
+    let blocks = yaml_blocks(include_str!("../../../../docs/reference/fleet.md"));
     let [shown] = blocks[..] else { panic!("expected one part of a file") };
     let config = parse(&format!("{shown}{SMALL}")).expect("a valid part");
     let StateConfig::Etcd(etcd) = &config.state else { panic!("expected etcd") };

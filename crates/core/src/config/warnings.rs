@@ -97,7 +97,7 @@ fn one_log(v: &VirtualClusterConfig) -> Option<String> {
     (v.positions == Positions::OneLog && !v.has_copier()).then(|| {
         format!(
             "virtual_clusters.{}.positions: one_log is not tested with Flink, does not cover share groups, \
-             and after a switch it can be turned off only with all clients stopped; see the limits in docs/guide/one-log.md",
+             and after a switch it can be turned off only with all clients stopped; see the limits in docs/reference/one-log.md",
             v.name
         )
     })

@@ -1,6 +1,6 @@
-# The recommended set-up: three pods that decide as one, on an etcd that you run. See docs/guide/kubernetes.md.
+# The recommended set-up: three pods that decide as one, on an etcd that you run. See docs/reference/kubernetes.md.
 # kubectl create secret tls kafka-tls --cert=tls.crt --key=tls.key      # for the name in `advertise`
-# kubectl create secret generic kafka-users --from-file=users.scram --from-file=acls.yaml     # docs/guide/quick-start.md
+# kubectl create secret generic kafka-users --from-file=users.scram --from-file=acls.yaml     # docs/guide/security.md
 # kubectl create secret generic kafka-clusters --from-file=primary --from-file=secondary     # a password in each file
 # helm install kafka deploy/helm/pointsman -f fleet.yaml
 replicas: 3
@@ -11,7 +11,7 @@ fleet:
   onStateLoss: fence
   waitForProtection: true
   networkPolicy: { enabled: true }
-  etcd:                       # add `username`, `password` and `tls` as in docs/guide/fleet.md
+  etcd:                       # add `username`, `password` and `tls` as in docs/reference/fleet.md
     endpoints: [etcd-0.etcd:2379, etcd-1.etcd:2379, etcd-2.etcd:2379]
 config:
   clusters:

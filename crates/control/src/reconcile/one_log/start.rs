@@ -36,7 +36,7 @@ struct Found {
 pub(super) fn needs_one_log(chain: &ChainId) -> String {
     format!(
         "virtual cluster {chain}: positions: its logs lie on several clusters, and without one_log the offsets that consumers hold would \
-         mean other records; keep positions: one_log, or see \"Leaving one log\" in docs/guide/one-log.md"
+         mean other records; keep positions: one_log, or see \"Leaving one log\" in docs/reference/one-log.md"
     )
 }
 
@@ -73,13 +73,13 @@ pub(in super::super) async fn restore(
             {
                 return Err(format!(
                     "virtual cluster {id}: routes: its stored logs belong to {was}, and with another `as` their offsets would mean other \
-                     records; keep `as`, or see \"Leaving one log\" in docs/guide/one-log.md"
+                     records; keep `as`, or see \"Leaving one log\" in docs/reference/one-log.md"
                 ));
             }
             if of.replication == Replication::MirrorMaker2 && own.is_some_and(has_closed_spans) {
                 return Err(format!(
                     "virtual cluster {id}: replication: its logs lie on several clusters, and with mirrormaker2 only the active one is \
-                     read; keep replication: none, or see \"Leaving one log\" in docs/guide/one-log.md"
+                     read; keep replication: none, or see \"Leaving one log\" in docs/reference/one-log.md"
                 ));
             }
             if of.replication_of(&chain.clusters) != Replication::Asynchronous

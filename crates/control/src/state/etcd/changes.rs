@@ -297,7 +297,7 @@ impl Memory {
         let most = if change.value.is_some() { FLEET_CHANGES } else { 2 * FLEET_CHANGES };
         match self.sections.get(section).filter(|of| !of.contains_key(name) && of.len() + before >= most) {
             Some(_) => Err(format!(
-                "the fleet keeps at most {most} changes of {section}; see \"Users and ACLs\" in docs/guide/fleet.md"
+                "the fleet keeps at most {most} changes of {section}; see \"Users and ACLs\" in docs/reference/fleet.md"
             )),
             None => Ok(()),
         }

@@ -36,6 +36,7 @@ fn files(example: &str) -> Vec<String> {
     let secure = ["tls: { cert_file: a.pem, key_file: a.key }", "authorization: allow_everything"];
     vec![
         example.to_owned(),
+        format!("{example}{}", main("", &[])),
         format!("{clusters}{example}"),
         format!("{clusters}{example}{}", main("", &[])),
         format!("{clusters}{}", main(&keys, &[])),

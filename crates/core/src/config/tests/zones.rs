@@ -152,7 +152,7 @@ fn a_change_moves_clients_if_it_takes_the_logs_of_their_zone() {
 
 #[test]
 fn docs_zones_md_shows_valid_files() {
-    let blocks = super::yaml_blocks(include_str!("../../../../../docs/guide/zones.md"));
+    let blocks = super::yaml_blocks(include_str!("../../../../../docs/reference/zones.md"));
     let has_chains = |text: &&str| {
         parse(text).unwrap_or_else(|errors| panic!("{errors}")).virtual_clusters[0].has_zone_chains()
     };

@@ -16,7 +16,7 @@ fn parse(keys: &str) -> Result<TrafficConfig, String> {
 
 #[test]
 fn docs_traffic_md_shows_every_key_in_a_valid_form() {
-    let page = include_str!("../../../../../docs/guide/traffic.md");
+    let page = include_str!("../../../../../docs/reference/traffic.md");
     let blocks: String =
         page.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let shown = parse(&blocks).expect("valid");

@@ -2,6 +2,8 @@
 
 #[cfg(test)]
 mod page;
+#[cfg(test)]
+mod summary;
 mod table;
 
 use std::time::Duration;

@@ -1,9 +1,9 @@
-//! The tables of the page Guarantees. Each replaces the first table below its heading.
+//! The tables of the page "Guarantees in detail". Each replaces the first table below its heading.
 
 use super::{COPIED_WITHIN, COPY_RESUMES_WITHIN, Effect, Event, Mode, Promise, SERVED_WITHIN, table::ROWS};
 use std::{env, fs};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guide/guarantees.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/guarantees.md");
 const HEADINGS: [&str; 5] = [
     "## Planned switch",
     "## Failover",
@@ -13,7 +13,7 @@ const HEADINGS: [&str; 5] = [
 ];
 
 #[test]
-fn the_page_guarantees_has_the_table_of_promises() {
+fn the_reference_has_the_table_of_promises() {
     let page = HEADINGS.iter().fold(fs::read_to_string(PAGE).unwrap(), |mut page, heading| {
         let after = |from: usize, text: &str| from + page[from..].find(text).expect(heading);
         let start = after(after(0, heading), "\n|") + 1;
@@ -101,7 +101,7 @@ impl Event {
             Self::Failover => "a failover happens",
             Self::Hang => "the active cluster hangs, with the [`health` of `init`](failover.md#short-stalls)",
             Self::Return => "a cluster returns",
-            Self::HomeChain => "the [home chain](mesh.md) of a group loses or regains a cluster",
+            Self::HomeChain => "the [home chain](../guide/mesh.md) of a group loses or regains a cluster",
             Self::Migration => "a topic is migrated",
             Self::Reset => "offsets are reset",
             Self::Rebalance => "a member of a group stops or joins",
@@ -109,7 +109,7 @@ impl Event {
             Self::Instance => "an instance stops",
             Self::LoneInstance => "an instance without peers stops",
             Self::MoveWithoutPeers => {
-                "a fleet [without peers](../reference/fleet.md#without-peers) switches or fails over: besides that row"
+                "a fleet [without peers](fleet.md#without-peers) switches or fails over: besides that row"
             }
             Self::Etcd => "etcd fails",
             Self::Connections => "connections break",
@@ -142,7 +142,7 @@ impl Effect {
             Self::HalfTransaction => "that can be a part of a committed transaction",
             Self::OffsetsForgotten => "its group offsets, if an instance without peers has just stopped",
             Self::ValuesPassed => "running readers of a compacted topic never get them",
-            Self::Stranded => "unread records are [stranded](../reference/glossary.md#stranded-records)",
+            Self::Stranded => "unread records are [stranded](glossary.md#stranded-records)",
             Self::Resent => "writes in flight",
             Self::ResentPlain | Self::Retried => "writes in flight without idempotence",
             Self::ResentWith(events) => {
@@ -157,7 +157,7 @@ impl Effect {
             Self::ValuesAgain => "current values of compacted topics",
             Self::OutageAgain => "reads of the outage, [for some consumers](one-log.md#limits)",
             Self::NoCopyYet => {
-                "none, but records can [lack a copy](replication.md#records-on-several-clusters)"
+                "none, but records can [lack a copy](replication-cases.md#older-records-on-a-standby)"
             }
             Self::OpenTransaction => "`transaction.timeout.ms` for late records behind an open transaction",
             Self::Uncommitted => "uncommitted reads",
@@ -176,16 +176,16 @@ impl Effect {
             Self::CopyPauses => {
                 return format!("none, but the copy can pause for {} s", COPY_RESUMES_WITHIN.as_secs());
             }
-            Self::Lasts => "its length",
+            Self::Lasts => "as long as it lasts",
             Self::Pause(seconds) => return format!("{seconds} s"),
             Self::Refused(seconds) => {
                 return format!(
-                    "for producers its length + {seconds} s + `transaction.timeout.ms` of open transactions"
+                    "for producers as long as it lasts + {seconds} s + `transaction.timeout.ms` of open transactions"
                 );
             }
             Self::Session => "`session.timeout.ms` for groups",
             Self::History => "the outage for readers of its records",
-            Self::CopiedAgain => "second copies, until they are made again",
+            Self::CopiedAgain => "the copies of some records, until they are made again",
             Self::EndBack => "the end of a log goes back",
             Self::OtherEnds => "a log gets the other cluster's start and end",
             Self::TruncatedAgain => "truncated records that were read",
@@ -193,8 +193,8 @@ impl Effect {
             Self::Renumbered => "records of the next 4 s, at new offsets",
             Self::TruncatedLate => "truncated records come late",
             Self::DirectLate => "its records on a formerly active cluster come once it stops writing there",
-            Self::SynchronousPause(seconds) => return format!("{seconds} s with `synchronous`"),
-            Self::ReadersWait => "its length for consumers",
+            Self::SynchronousPause(seconds) => return format!("{seconds} s if `synchronous`"),
+            Self::ReadersWait => "as long as it lasts for consumers",
             Self::LatestSkips => "`latest` can skip",
             Self::Unmirrored => "uncopied records",
             Self::SinceCheckpoint => "reads since the checkpoint",
