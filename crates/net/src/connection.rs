@@ -105,6 +105,8 @@ pub(crate) struct Connection {
     spliced: bool,
     /// The client has closed its side. Until then its last requests are still delivered.
     linger_until: Option<Now>,
+    /// The client has closed its side while the session took no request.
+    has_left: bool,
     /// Since when each side accepts no more data.
     paused: Paused,
 }
@@ -160,6 +162,7 @@ impl Connection {
             splicing_to: None,
             spliced: false,
             linger_until: None,
+            has_left: false,
             paused: Paused::default(),
         }
     }

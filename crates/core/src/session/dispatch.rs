@@ -16,7 +16,29 @@ use crate::{
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{ApiKey, header, value};
 
+/// A client that has lost its connection sends these again on another. The first one would then fence the second one's static member or
+/// producer, or begin or end the wrong transaction. No client closes its connection before it has their answer and still expects an effect.
+const HARMFUL_WHEN_LATE: [ApiKey; 6] = [
+    ApiKey::JOIN_GROUP,
+    ApiKey::INIT_PRODUCER_ID,
+    ApiKey::ADD_PARTITIONS_TO_TXN,
+    ApiKey::ADD_OFFSETS_TO_TXN,
+    ApiKey::TXN_OFFSET_COMMIT,
+    ApiKey::END_TXN,
+];
+
 impl Session {
+    /// Whether a request that Pointsman has delayed must be dropped once its client has closed the connection.
+    pub fn is_harmful_when_late(key: i16) -> bool {
+        HARMFUL_WHEN_LATE.contains(&ApiKey(key))
+    }
+
+    /// The api key of the newest request, if it has no answer yet. Only that one can wait to be routed.
+    pub fn unanswered(&self) -> Option<i16> {
+        let newest = self.exchange_of(self.pipeline.ids().next_back()?)?;
+        (!newest.is_complete()).then_some(newest.rule.key.0)
+    }
+
     /// Takes one complete request frame, size included.
     pub fn request(&mut self, frame: BytesMut, now: Now, out: &mut Output) {
         let header = match header::request_header(&frame[4..]).inspect(|header| self.track_header(header)) {

@@ -47,6 +47,7 @@ impl Connection {
             self.waiting_since = self.now;
         }
         if !reads {
+            self.watch_client(cx);
             return false;
         }
         let room = match self.session.is_receiving() {
@@ -69,6 +70,29 @@ impl Connection {
             Poll::Ready(Err(error)) => self.client_failed(&error),
         }
         true
+    }
+
+    /// Reads a little ahead while the session takes no request, to learn whether the client still waits for the one that is held.
+    fn watch_client(&mut self, cx: &mut Context<'_>) {
+        if self.session.accepts() || self.session.is_receiving() {
+            return;
+        }
+        while !self.has_left && self.input.len() < limits::HEAD_CHUNK {
+            match self.reader.poll_read(&mut self.client, cx, &mut self.input, Room::Head) {
+                Poll::Pending => return,
+                Poll::Ready(Ok(n)) => self.shared.metrics.bytes_in.add(n as u64),
+                // The next regular read meets the end again.
+                Poll::Ready(Err(_)) => self.has_left = true,
+            }
+        }
+        if self.has_left && self.session.unanswered().is_some_and(Session::is_harmful_when_late) {
+            self.drop_late_request();
+        }
+    }
+
+    fn drop_late_request(&mut self) {
+        let detail = "the client closed its connection while its request was held, which is dropped";
+        self.close(CloseReason::ClientClosed, detail.into());
     }
 
     pub(super) fn client_failed(&mut self, error: &io::Error) {
@@ -127,6 +151,10 @@ impl Connection {
             }
         };
         let Some(key) = self.next_key() else { return false };
+        if self.has_left && Session::is_harmful_when_late(key) {
+            self.drop_late_request();
+            return false;
+        }
         let passes = Session::passes(key, size);
         self.spliced &= passes;
         if passes {

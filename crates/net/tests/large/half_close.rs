@@ -1,4 +1,4 @@
-//! Requests that a client sends just before it closes its connection still reach the broker.
+//! Requests that a client sends just before it closes its connection still reach the broker, unless they would harm its next connection.
 
 use crate::{
     harness::{MIB, World},
@@ -10,6 +10,11 @@ use pointsman_wire::{
     value::{self, Struct},
 };
 use socket2::SockRef;
+use std::time::Duration;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::timeout,
+};
 
 fn produce(partition: i32, acks: i16) -> Vec<u8> {
     let partition = Struct::new().with("Index", partition).with("Records", record_batch(0, -1));
@@ -38,6 +43,34 @@ async fn records_without_acknowledgement_outlive_their_client() {
             assert_eq!(partition.i32("Index"), i32::try_from(number).expect("small"), "acks {acks}");
             assert_eq!(broker.drain().await, 0, "the connection ends with its client");
         }
+    }
+}
+
+/// No broker answers the look-up of the coordinator. The request is held meanwhile, and then goes to any broker.
+#[tokio::test]
+async fn a_held_request_is_dropped_with_its_client_if_it_would_fence_the_next_one() {
+    let join = Struct::new().with("GroupId", "group").with("GroupInstanceId", "static");
+    let init = Struct::new().with("TransactionalId", "producer").with("ProducerId", -1_i64);
+    let leave = Struct::new().with("GroupId", "group").with("MemberId", "member");
+    for (key, version, body, is_delivered) in
+        [(11_i16, 5_i16, join, false), (22, 3, init, false), (13, 1, leave, true)]
+    {
+        let world = World::with_test_clock().await;
+        let mut client = world.client().await;
+
+        client.write(&value::encode_request(key, version, 1, Some("client"), &body).expect("encodes")).await;
+        client.0.shutdown().await.expect("closes");
+
+        client.drain().await;
+        let mut received = Vec::new();
+        for broker in &world.brokers {
+            while let Ok(accepted) = timeout(Duration::from_millis(20), broker.accept()).await {
+                // A connection that is reset has delivered nothing.
+                let _ = accepted.expect("accepts").0.read_to_end(&mut received).await;
+            }
+        }
+        let head = [key.to_be_bytes(), version.to_be_bytes()].concat();
+        assert_eq!(received.windows(head.len()).any(|bytes| bytes == head), is_delivered, "api key {key}");
     }
 }
 

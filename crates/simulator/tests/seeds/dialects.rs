@@ -39,3 +39,8 @@ fn a_renumbered_copy_replaces_no_late_value() {
 fn a_resent_commit_from_before_the_journal_succeeds_after_a_failover_in_sync() {
     simulate("--seed 9001913");
 }
+
+#[test]
+fn the_held_join_of_a_cut_connection_fences_no_static_member() {
+    simulate("--seed 9000244");
+}
