@@ -425,6 +425,11 @@ impl Cluster {
         self.replicas(topic, |log| log.fetches).into_iter().sum()
     }
 
+    /// How often a Fetch has looked for records in a partition of a topic. That is what a quiet partition costs a broker.
+    pub fn reads(&self, topic: &str) -> usize {
+        self.replicas(topic, |log| log.reads).into_iter().sum()
+    }
+
     fn replicas<T>(&self, topic: &str, look: impl Fn(&ReplicaLog) -> T) -> Vec<T> {
         let world = self.shared.lock();
         let id = world.image.topics.get(topic).map(|topic| topic.id);

@@ -82,6 +82,45 @@ fn so_it_is_with_peers() {
     in_fleet_with("so_it_is_with_peers", fleet, PATIENT, nothing_acknowledged_is_lost);
 }
 
+/// The busy topic comes first, so that it shares its lane with quiet partitions.
+fn quiet_partitions_leave_the_busy_fetch_and_stay_protected(world: &World) {
+    const QUIET: i32 = 120;
+    const WRITES: usize = 20;
+    let (client, primary) = (&world.client, &world.clusters[PRIMARY]);
+    client.write(ORDERS, "a");
+    client.create("quiet", QUIET, &[]);
+
+    until(|| {
+        let before = primary.reads("quiet");
+        (0..WRITES).for_each(|_| _ = client.write(ORDERS, "a"));
+        let reads = primary.reads("quiet") - before;
+        if reads < WRITES {
+            Ok(())
+        } else {
+            Err(format!("{WRITES} writes cost {reads} reads of quiet partitions"))
+        }
+    });
+
+    let woken = [0, 1, 2, 60, 61, QUIET - 1].map(|index| ("quiet", index));
+    for partition in woken {
+        assert_eq!(["b", "c"].map(|word| client.write(partition, word)), [0, 1]);
+        assert_eq!(world.direct[SECONDARY].read(partition), "b c");
+    }
+    world.fail_over();
+    assert_eq!(woken.map(|partition| client.write(partition, "d")), [2; 6]);
+}
+
+#[test]
+fn quiet_partitions_cost_a_write_nothing() {
+    quiet_partitions_leave_the_busy_fetch_and_stay_protected(&protected(PATIENT));
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn nor_do_they_in_a_fleet() {
+    in_fleet("nor_do_they_in_a_fleet", PATIENT, quiet_partitions_leave_the_busy_fetch_and_stay_protected);
+}
+
 #[test]
 #[ignore = "needs etcd"]
 fn after_an_election_a_fleet_acknowledges_only_what_is_copied() {

@@ -1,19 +1,23 @@
 //! A lane copies partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
 
 mod copying;
+mod fetcher;
+mod reading;
 mod roster;
 
 pub(super) use copying::{Checked, Copying};
+pub(super) use reading::FIRST_IDLE_AFTER;
 
 use super::{
     driver::{self, Addressed, Unpacked, Written},
     journal::gate,
-    link::{Event, Fault, Link, RETRY, RETRY_STOPPED, Side},
+    link::{Event, Fault, Link, RETRY_STOPPED, Side},
     origins,
     partition::{LaneEvent, SurveyEvent},
     table::free_later,
 };
 use crate::kafka::{Brokers, CallError};
+use fetcher::Fetcher;
 use pointsman_core::{
     Now, TopicPartition,
     fleet::Duty,
@@ -25,6 +29,7 @@ use pointsman_core::{
     support::error::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
+use reading::{ALWAYS_FETCHED, IDLE_AFTER, QUIET_WAIT_MS, WAIT_MS};
 use roster::{Exit, Kind, Roster, Route};
 use std::{
     collections::BTreeMap,
@@ -33,14 +38,7 @@ use std::{
 };
 use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::sleep};
 
-/// How long a Fetch waits for records. Another partition joins the lane only after it.
-const WAIT_MS: u16 = 250;
-/// A lane with more partitions leaves the idle ones out of its fetches, until a poll of their ends shows records.
-const ALWAYS_FETCHED: usize = 100;
-const IDLE_AFTER: Duration = Duration::from_secs(30);
-/// The same for a partition that has had no record since it joined the lane.
-pub(super) const FIRST_IDLE_AFTER: Duration = Duration::from_secs(2);
-/// Time between two checks of the idle partitions, unless a topology changes.
+/// Time between two checks of the idle partitions of an asynchronous lane, unless a topology changes.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// More compressed bytes are packed on a thread of their own, so that no other lane waits for a codec.
 const PACKED_INLINE: usize = 128 << 10;
@@ -62,17 +60,22 @@ struct Lane {
     lanes: Lanes,
     nodes: [i32; 2],
     kind: Kind,
-    source: Brokers,
+    source: Side,
+    busy: Fetcher,
+    /// Only a synchronous lane uses it.
+    quiet: Fetcher,
     target: Brokers,
     origins: origins::Writer,
     partitions: BTreeMap<TopicPartition, Copying>,
     /// Its last Fetch has returned half of its share or more, so records may be waiting.
     is_behind: bool,
-    /// Those that it leaves out of its fetches.
+    /// Those that it leaves out of its busy Fetch.
     idle: BTreeMap<TopicPartition, Copying>,
     /// The reads of the ends that they were compared with, and when they are checked next.
     idle_compared: i64,
     idle_due: Now,
+    /// [`Marks::losses`](pointsman_core::log::synchronous::Marks::losses) when their marks were last looked at.
+    lost_marks: u64,
     /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
     checked: (([u64; 2], u64), Now),
     /// The logs at that check. A migration closes a place without a change of any topology.
@@ -104,7 +107,9 @@ impl Lanes {
             lanes: self.clone(),
             nodes,
             kind,
-            source: Brokers::new(holder),
+            source: holder.clone(),
+            busy: Fetcher::new(holder, nodes[0], WAIT_MS),
+            quiet: Fetcher::new(holder, nodes[0], QUIET_WAIT_MS),
             target: Brokers::new(&link.target),
             origins: origins::Writer::default(),
             partitions: BTreeMap::new(),
@@ -112,6 +117,7 @@ impl Lanes {
             idle: BTreeMap::new(),
             idle_compared: 0,
             idle_due: Now::ZERO,
+            lost_marks: 0,
             checked: Default::default(),
             published: Default::default(),
         };
@@ -128,19 +134,17 @@ impl Drop for Lane {
 impl Lane {
     async fn run(mut self, mut arrivals: Arrivals) {
         loop {
-            let kept = self.partitions.len();
-            arrivals.report(kept + self.idle.len());
+            arrivals.report(self.partitions.len() + self.idle.len());
+            let mut arrived = BTreeMap::new();
             if self.partitions.is_empty() && self.idle.is_empty() {
-                self.source.close();
+                self.busy.close();
+                self.quiet.close();
                 self.target.close();
                 let Some((log, copying)) = arrivals.wait().await else { return };
-                self.partitions.insert(log, copying);
+                arrived.insert(log, copying);
             }
-            self.partitions.extend(arrivals.take());
-            if self.partitions.len() > kept {
-                // Their last check may be older than that of this lane.
-                self.checked.1 = Now::ZERO;
-            }
+            arrived.extend(arrivals.take());
+            self.admit(arrived);
             self.sort_out_idle();
             if let Err(fault) = self.copy().await {
                 std::mem::take(&mut self.partitions)
@@ -151,9 +155,12 @@ impl Lane {
     }
 
     async fn copy(&mut self) -> Result<(), Fault> {
-        let (share, loan) = self.fetch_bytes();
-        let mut fetched =
-            self.fetch(share + loan.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)).await?;
+        let share = self.share();
+        let mut answer = self.fetch().await;
+        let mut fetched = match &mut answer {
+            Some(answer) => self.read(answer).await?,
+            None => Vec::new(),
+        };
         self.note_transactions(&fetched);
         self.check();
         if self.kind.is_transactional
@@ -210,10 +217,10 @@ impl Lane {
         if behind.len() < 2 || self.link.rate().is_some() {
             return;
         }
-        let route = Route { holder: self.source.side.id, nodes: self.nodes, kind: self.kind };
+        let route = Route { holder: self.source.id, nodes: self.nodes, kind: self.kind };
         let half = behind.iter().step_by(2).filter_map(|log| self.partitions.remove_entry(log));
         if let Some(new) = self.lanes.0.divide(route, Handle::current().metrics().num_workers(), half) {
-            self.lanes.start(&self.link, &self.source.side, route, new);
+            self.lanes.start(&self.link, &self.source, route, new);
         }
     }
 
@@ -269,96 +276,35 @@ impl Lane {
         Ok(origins)
     }
 
-    /// Returns the partitions with records.
-    async fn fetch(&mut self, most_bytes: usize) -> Result<Vec<(TopicPartition, Fetched)>, Fault> {
-        let wanted = self.wanted();
-        let bytes =
-            [COPY_PARTITION_BYTES, most_bytes].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX));
-        if wanted.is_empty() || !Rule::Progress.holds() {
-            sleep(Duration::from_millis(WAIT_MS.into())).await;
-            return Ok(Vec::new());
-        }
-        let (side, mut admin) = self.source.admin(self.nodes[0]).await?;
-        let (mut answers, mut found) =
-            (side.ask(admin.await_records(&wanted, bytes, true, WAIT_MS.into())).await?, Vec::new());
-        if answers.is_empty() {
-            // A used-up quota is no fault, and the broker delays the next Fetch for as long as it takes.
-            sleep(RETRY).await;
-            return Ok(found);
-        }
-        // Otherwise records of other partitions may have left no room.
-        let is_empty =
-            answers.values().flatten().all(|of| of.bytes("Records").is_none_or(bytes::Bytes::is_empty));
-        for (log, offset) in wanted {
-            match self.source.side.part(answers.remove(&log)).map(Fetched::from) {
-                Ok(fetched) if let Some(epoch) = self.partitions[&log].unchecked_epoch(&fetched) => {
-                    self.send(&log, LaneEvent::MetEpoch(epoch));
-                    self.remove(&log, Ok(()));
-                }
-                Ok(fetched) if self.partitions[&log].has_suspect_hole(&fetched) => {
-                    self.send(&log, LaneEvent::MetHole);
-                    self.remove(&log, Ok(()));
-                }
-                Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
-                Ok(fetched) if fetched.stable <= offset || (is_empty && fetched.stable < fetched.end) => {
-                    self.link.advance(&log, self.partitions[&log].cursor);
-                    self.partitions[&log].mark(&self.link, &log);
-                    if fetched.stable < fetched.end && self.link.has_journal() {
-                        self.link.note_transactional(&log.0);
-                        self.send(&log, LaneEvent::Held);
-                    }
-                }
-                Ok(_) => {}
-                Err(fault) => self.remove(&log, Err(fault)),
-            }
-        }
-        Ok(found)
+    /// Its bytes in a Fetch.
+    fn share(&self) -> usize {
+        let (all, pairs) = self.fetch_bytes();
+        all / self.lanes.0.in_use().max(pairs)
     }
 
-    /// After each poll of the ends: wakes the partitions with new records, and leaves out those that have had none for long.
-    fn sort_out_idle(&mut self) {
-        let (idle, compared) = (&mut self.idle, &mut self.idle_compared);
-        let (ends, now) = (&self.source.side.cluster.ends, self.link.now());
-        if self.kind.is_synchronous || idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
-            self.partitions.append(idle);
-        } else if std::mem::replace(compared, ends.reads()) != *compared {
-            let ends = ends.all();
-            let is_copied =
-                |(topic, index): &TopicPartition, of: &Copying| ends.get(topic, *index) == Some(of.rest.real);
-            self.partitions.extend(idle.extract_if(.., |log, of| !is_copied(log, of)));
-            let is_idle =
-                |log: &_, of: &mut Copying| now >= of.active_at + of.idle_after && is_copied(log, of);
-            for (log, copying) in self.partitions.extract_if(.., is_idle) {
-                // It may never have been fetched.
-                self.link.advance(&log, copying.cursor);
-                idle.insert(log, copying);
-            }
-            self.checked.1 = now;
+    /// With a backlog: further bytes, up to those of a whole pair of brokers.
+    fn loan(&self) -> Option<OwnedSemaphorePermit> {
+        if !self.is_behind || self.rate().is_some() {
+            return None;
         }
+        let (all, pairs) = self.fetch_bytes();
+        self.lanes.0.borrow((all / pairs).saturating_sub(self.share()))
     }
 
-    /// Brokers fill a response in the order of the request, so the partitions come first that have waited longest.
-    fn wanted(&self) -> Vec<(TopicPartition, i64)> {
-        let mut wanted = Vec::from_iter(&self.partitions);
-        wanted.sort_by_key(|(_, of)| of.active_at);
-        wanted.into_iter().map(|(log, of)| (log.clone(), of.rest.real)).collect()
-    }
-
-    /// Its share of a Fetch, and a loan up to that of a whole pair of brokers. With a rate, all lanes together fetch the bytes of one second.
-    fn fetch_bytes(&self) -> (usize, Option<OwnedSemaphorePermit>) {
+    /// What all lanes together fetch at once, and the pairs of brokers. With a rate, that is the bytes of one second.
+    fn fetch_bytes(&self) -> (usize, usize) {
         let [sources, targets] =
             [&self.link.source, &self.link.target].map(|of| of.cluster.topology.load().brokers.len().max(2));
-        let rate =
-            self.link.rate().filter(|_| !self.is_awaited()).and_then(|rate| usize::try_from(rate).ok());
-        let (all, pairs) = (rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES), sources * targets);
-        let share = all / self.lanes.0.in_use().max(pairs);
-        let lacking = Some(all / pairs - share).filter(|_| self.is_behind && rate.is_none());
-        (share, lacking.and_then(|bytes| self.lanes.0.borrow(bytes)))
+        (self.rate().unwrap_or(usize::MAX).min(COPY_FETCH_BYTES), sources * targets)
+    }
+
+    fn rate(&self) -> Option<usize> {
+        self.link.rate().filter(|_| !self.is_awaited()).and_then(|rate| usize::try_from(rate).ok())
     }
 
     /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.
     fn check(&mut self) {
-        let (link, holder) = (&self.link, &self.source.side);
+        let (link, holder) = (&self.link, &self.source);
         let own = link.around.transactional.revision() + link.urgent_checks.load(Ordering::Relaxed);
         let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
         let published = Arc::downgrade(&link.view().published);
@@ -367,7 +313,8 @@ impl Lane {
         if is_same && link.now() < self.checked.1 && holder.id == link.source.id {
             return;
         }
-        let checks_idle = revisions != self.checked.0 || link.now() >= self.idle_due;
+        let checks_idle =
+            self.kind.is_synchronous || revisions != self.checked.0 || link.now() >= self.idle_due;
         self.checked = (revisions, link.now() + OFFSETS_INTERVAL);
         let view = link.view();
         let stays = |log @ (topic, index): &TopicPartition, of: &mut Copying| {
@@ -531,7 +478,8 @@ impl Lane {
             Ok(_) if is_placed || !Rule::Placement.holds() => {
                 let count = after.offset - of.cursor.offset;
                 of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
-                (of.cursor, of.active_at, of.idle_after) = (after, self.link.now(), IDLE_AFTER);
+                let now = self.link.now();
+                (of.cursor, of.active_at, of.idle_at) = (after, now, now + IDLE_AFTER);
                 of.mark(&self.link, log);
                 self.link.advance(log, after);
             }

@@ -208,6 +208,7 @@ fn find(call: &Call<'_>, world: &mut World, wanted: &Wanted, room: usize, first:
         Ok(records) => found.records = records,
         Err(code) => return Found { start: log.start(), ..failed(code, None) },
     }
+    log.reads += 1;
     log.fetches += usize::from(!found.records.is_empty());
     if reads_committed(call) {
         let end = log.end_of_read(wanted.offset, found.records.len());

@@ -31,6 +31,8 @@ pub(crate) struct ReplicaLog {
     producers: Producers,
     /// How many Fetch requests have found records here.
     pub(crate) fetches: usize,
+    /// How often one has looked for records here.
+    pub(crate) reads: usize,
 }
 
 /// Where a batch went.

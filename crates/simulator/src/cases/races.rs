@@ -25,6 +25,12 @@ pub(super) const ALL: &[Case] = &[
         |usual| usual.with_peers(false),
         &[SUDDEN.fault_at(SWITCHED, 0, Fault::RestartLeader), RETURN],
     ),
+    // The standby's marks are forgotten when it leaves, also those of the partitions that only a quiet Fetch names.
+    case(
+        "standby-rejoins-among-quiet-partitions",
+        |usual| Setup { partitions: 130, ..synchronous(fleet(usual)) },
+        &[QUIET.pause(9_000), super::LOSE_STANDBY.pause(9_000), RETURN.pause(9_000), SUDDEN, RETURN],
+    ),
     // A stray write pushes a copy from its place. The producer resends that batch after the failover.
     case(
         "resent-batch-has-a-misplaced-copy",

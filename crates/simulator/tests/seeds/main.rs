@@ -347,6 +347,7 @@ fn no_wider_set_up_has_a_violation() {
         "writes-go-on-with-a-second-standby",
         "hang-with-patient-probes",
         "thousand-partitions",
+        "standby-rejoins-among-quiet-partitions",
     ] {
         simulate(&format!("--case {case} --seeds 0..2"));
     }

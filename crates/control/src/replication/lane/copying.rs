@@ -30,7 +30,8 @@ pub(in crate::replication) struct Copying {
     /// The records before this offset may be so old that compaction has removed tombstones among them.
     pub(in crate::replication) old_end: i64,
     pub(in crate::replication) active_at: Now,
-    pub(in crate::replication) idle_after: Duration,
+    /// From then on it may leave the busy Fetch.
+    pub(in crate::replication) idle_at: Now,
     /// Answers may wait for it.
     pub(in crate::replication) is_synchronous: bool,
 }
@@ -66,6 +67,12 @@ impl Copying {
         if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| self.is_synchronous) {
             marks.set(&(log.clone(), self.ids[0]), self.rest.first, true);
         }
+    }
+
+    /// Whether answers may wait for its mark, which was forgotten.
+    pub(super) fn lacks_mark(&self, link: &Link, log: &TopicPartition) -> bool {
+        let marks = link.synchronous.as_ref().filter(|_| self.is_synchronous);
+        marks.is_some_and(|(_, marks)| marks.relied_on(&(log.clone(), self.ids[0])) < 0)
     }
 
     pub(super) fn kind(&self, link: &Link, topic: &str) -> Kind {

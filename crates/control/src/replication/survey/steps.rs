@@ -125,7 +125,7 @@ impl Survey {
             longest_lag: policy.longest_lag().filter(|_| is_whole),
             old_end: if holes == Holes::Suspect { facts.source.end } else { 0 },
             active_at: link.now(),
-            idle_after: FIRST_IDLE_AFTER,
+            idle_at: link.now() + FIRST_IDLE_AFTER,
             is_synchronous: is_whole && facts.is_synchronous,
         };
         self.lanes.add(&link, key, copying)

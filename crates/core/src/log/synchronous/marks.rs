@@ -80,10 +80,14 @@ struct Table {
     epochs: BTreeMap<PartitionId, Epochs>,
     /// Without those that a [helper](super::Delegation) has.
     errands: Vec<Weak<Errand>>,
+    /// How many of them were left when the dropped ones were last removed.
+    errands_kept: usize,
     /// Only while a helper waits in place of this instance: the number and the leader epoch that it has vouched for.
     vouched: Option<BTreeMap<PartitionId, (i64, i32)>>,
     /// Grows with each request that a task of the copier has to act on.
     news: u64,
+    /// Grows each time that marks are forgotten.
+    losses: u64,
     listeners: Vec<Waker>,
 }
 
@@ -214,25 +218,34 @@ impl Marks {
     /// Forgets the marks and the needs of some partitions. Whoever still waits is woken, and asks again.
     pub fn forget(&self, is_stale: impl Fn(&PartitionId) -> bool) {
         let mut table = lock(&self.0);
+        let before = table.copied.len();
         table.copied.retain(|of, _| !is_stale(of));
+        table.losses += u64::from(table.copied.len() < before);
         table.vouched.iter_mut().for_each(|all| all.retain(|of, _| !is_stale(of)));
         let ended = table.waiting.extract_if(.., |of, _| is_stale(of));
         ended.flat_map(|(_, waiting)| waiting.tasks).for_each(|(_, task)| task.wake());
     }
 
+    /// Grows each time that [`forget`](Self::forget) removes a mark.
+    pub fn losses(&self) -> u64 {
+        lock(&self.0).losses
+    }
+
     /// Gives the copier a job.
     pub fn ask(&self, job: Job) -> Arc<Errand> {
         let (errand, mut table) = (Arc::new(Errand { job, done: Mutex::default() }), lock(&self.0));
-        table.errands.retain(|errand| errand.strong_count() > 0);
-        table.errands.push(Arc::downgrade(&errand));
-        table.announce();
+        table.add_errand(&errand);
         errand
     }
 
     /// The errands that somebody waits for, and that this instance has to do.
     pub fn errands(&self) -> Vec<Arc<Errand>> {
-        let table = lock(&self.0);
-        if table.vouched.is_some() { Vec::new() } else { open_errands(&table.errands) }
+        let mut table = lock(&self.0);
+        if table.vouched.is_some() {
+            return Vec::new();
+        }
+        table.prune_errands();
+        open_errands(&table.errands)
     }
 
     /// Sets whether a helper waits in place of this instance.
@@ -251,9 +264,7 @@ impl Marks {
 
     /// Takes one of them back.
     pub(super) fn recall(&self, errand: &Arc<Errand>) {
-        let mut table = lock(&self.0);
-        table.errands.push(Arc::downgrade(errand));
-        table.announce();
+        lock(&self.0).add_errand(errand);
     }
 
     /// Takes a helper's word for the records before a number, as the leader of this epoch has them.
@@ -297,6 +308,20 @@ impl Table {
             rest.numbers.contains(&copy.number) && epochs.is_none_or(|epochs| epochs.seen <= rest.epoch)
         });
         Some(Mark { number: rest.map_or(copy.number, |rest| rest.numbers.end), ..copy })
+    }
+
+    /// Prunes only a list that has doubled. Otherwise the time for errands that wait together would grow with their square.
+    fn add_errand(&mut self, errand: &Arc<Errand>) {
+        if self.errands.len() >= 2 * self.errands_kept {
+            self.prune_errands();
+        }
+        self.errands.push(Arc::downgrade(errand));
+        self.announce();
+    }
+
+    fn prune_errands(&mut self) {
+        self.errands.retain(|errand| errand.strong_count() > 0);
+        self.errands_kept = self.errands.len();
     }
 
     fn announce(&mut self) {
@@ -349,4 +374,36 @@ fn wake_met(mut table: MutexGuard<'_, Table>, of: &PartitionId) {
 
 pub(super) fn lock<T>(cell: &Mutex<T>) -> MutexGuard<'_, T> {
     cell.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errands_that_wait_together_are_visited_a_constant_number_of_times() {
+        let (marks, mut waiting, mut visits) = (Marks::default(), Vec::new(), 0);
+        let listed = || lock(&marks.0).errands.len();
+
+        for _ in 0..5_000 {
+            // A cancelled errand shows whether the list was walked.
+            drop(marks.ask(Job::Stable));
+            let before = listed();
+            waiting.push(marks.ask(Job::Offsets));
+            visits += if listed() <= before { before } else { 0 };
+        }
+
+        assert!(visits <= 4 * waiting.len(), "{visits}");
+        assert!(marks.errands().iter().map(Arc::as_ptr).eq(waiting.iter().map(Arc::as_ptr)));
+    }
+
+    #[test]
+    fn cancelled_errands_do_not_pile_up() {
+        let marks = Marks::default();
+        let waiting = Vec::from_iter((0..10).map(|_| marks.ask(Job::Offsets)));
+
+        (0..1_000).for_each(|_| drop(marks.ask(Job::Stable)));
+
+        assert!(lock(&marks.0).errands.len() <= 2 * waiting.len());
+    }
 }
