@@ -252,6 +252,8 @@ pub const CHECKPOINTS_FETCH: i32 = 1 << 20;
 pub const CHECKPOINTS_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time after a start in which groups without a commit wait for the checkpoints: [`MIRROR_BYTES`] take 16 fetches.
 pub const CHECKPOINTS_WAIT: Duration = Duration::from_secs(10);
+/// Distinct commits that a clean copy stores for a switch, shared evenly by its partitions: 40 bytes each, so 160 KiB.
+pub const CLEAN_COPY_POSITIONS: usize = 4_096;
 /// Bytes of one record of a copy of the state: half of what brokers accept by default (`message.max.bytes`).
 pub const COPY_CHUNK: usize = 512 << 10;
 /// Bytes of copies that a cluster keeps: a complete one, and one whose writer was interrupted.

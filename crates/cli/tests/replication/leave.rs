@@ -287,9 +287,16 @@ fn the_last_step_refuses_while_an_instance_runs_or_a_topic_is_unfit() {
     without_failover(&mut world, SECONDARY);
     world.command(CLEAN).expect("a clean copy");
     world.instances[0].process.kill();
-    world.direct[SECONDARY].commit("pointsman-copy", ORDERS, 0);
+    let reset = format!("pointsman-reset-{}", "a0".repeat(16));
+    world.direct[SECONDARY].commit_with("pointsman-copy", ORDERS, 0, "null");
+    for group in [&reset, "pointsman-reset-tool", "pointsman-copy"] {
+        world.direct[PRIMARY].commit_with(group, ORDERS, 1, "mine");
+    }
     let removed = world.with_file("leave finish --yes").expect("fit topics");
     assert!(removed.contains("secondary: delete group pointsman-copy"), "{removed}");
+    assert!(removed.contains(&format!("primary: delete group {reset}")), "{removed}");
+    let of_applications = ["pointsman-reset-tool", "pointsman-copy"];
+    assert_eq!(of_applications.map(|group| world.direct[PRIMARY].committed(group, ORDERS)), [1, 1]);
     assert!(!world.with_file("leave finish --yes").expect("nothing").contains("delete group"));
 }
 

@@ -86,6 +86,17 @@ impl Chain {
         if begins && self.store_fault(cx).is_some() {
             return (Err(Refusal::StateNotStored), Effects::NONE);
         }
+        if let HoldChange::EndCopy(topic, attempt) = &change
+            && let Some(copy) =
+                self.machine.holds().clean_copies.get(topic).filter(|copy| copy.attempt == *attempt)
+            && let Some(logs) = &mut self.one_log
+        {
+            // The topic opens in the same state, so no switch or crash comes between.
+            if !logs.end_lift(topic, &copy.progress, copy.term == self.machine.term()) {
+                return (Err(Refusal::Switching), Effects::NONE);
+            }
+            logs.copiers.ledgers_changed = cx.decisions.generation + 1;
+        }
         let mut outcome =
             Ok(Accepted { from: self.machine.active().cloned(), warnings: Vec::new(), moves_nothing: true });
         let effects = self.step_with(cx, |machine, moment| {

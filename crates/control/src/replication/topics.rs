@@ -239,8 +239,11 @@ impl Topics {
                 return Err(Fault::transient("the topic's settings have to be stored first"));
             }
         } else if view.share.leads {
-            // The copy does not depend on it, and the next comparison retries it.
-            drop(write::alter(&mut self.source, topic, active).await);
+            // A clean copy relies on the settings that it has lifted.
+            if !view.published.closed.contains(topic) {
+                // The copy does not depend on it, and the next comparison retries it.
+                drop(write::alter(&mut self.source, topic, active).await);
+            }
         } else if standby.adapts() {
             return write::alter(&mut self.target, topic, harmless).await.map(|()| false);
         }

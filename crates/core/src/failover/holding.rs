@@ -45,7 +45,7 @@ impl Machine {
                     copy.is_cancelled = true;
                 }
             }
-            HoldChange::EndCopy(topic, attempt) => {
+            HoldChange::EndCopy(topic, attempt) | HoldChange::GiveUpCopy(topic, attempt) => {
                 self.holds.clean_copies.retain(|name, copy| *name != topic || copy.attempt != attempt);
             }
         }

@@ -89,6 +89,19 @@ pub struct PartitionProgress {
     pub originals_end: Option<i64>,
     /// Its copy, once that is whole.
     pub whole: Option<WholeCopy>,
+    /// Where its groups belong in that copy, in order. They are stored before the first group moves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub positions: Vec<CopiedPosition>,
+}
+
+/// The position of a group among the originals, and in their copy. Another cluster cannot work it out, because it has compacted other records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
+pub struct CopiedPosition {
+    /// The committed offset.
+    pub offset: i64,
+    /// How many records of the copy lie before it.
+    pub read: u64,
 }
 
 /// Where a whole copy lies.
@@ -117,8 +130,10 @@ pub enum HoldChange {
     AdvanceCopy(Arc<str>, u64, Arc<CopyProgress>),
     /// Lets it begin no further partition.
     CancelCopy(Arc<str>),
-    /// Ends it, unless another attempt than this one has taken over.
+    /// Ends it, unless another attempt than this one has taken over. The standbys then get the topic's former settings too.
     EndCopy(Arc<str>, u64),
+    /// The same for a copy that stays unfinished. Its settings stay lifted.
+    GiveUpCopy(Arc<str>, u64),
 }
 
 impl Holds {
@@ -147,6 +162,7 @@ impl std::fmt::Display for HoldChange {
             Self::AdvanceCopy(topic, ..) => write!(f, "store how far the clean copy of topic {topic} is"),
             Self::CancelCopy(topic) => write!(f, "cancel the clean copy of topic {topic}"),
             Self::EndCopy(topic, _) => write!(f, "open topic {topic} after its clean copy"),
+            Self::GiveUpCopy(topic, _) => write!(f, "give up the clean copy of topic {topic}"),
         }
     }
 }

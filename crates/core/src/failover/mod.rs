@@ -39,7 +39,9 @@ mod tests;
 
 pub use command::{Command, Refusal};
 pub use drained::{Drained, Ended};
-pub use holds::{CleanCopy, CopyProgress, Hold, HoldChange, Holds, PartitionProgress, Purpose, WholeCopy};
+pub use holds::{
+    CleanCopy, CopiedPosition, CopyProgress, Hold, HoldChange, Holds, PartitionProgress, Purpose, WholeCopy,
+};
 pub use policy::Unready;
 pub use rescue::Rescue;
 pub use saved::{Phases, Placeholder, Saved, SavedPlaceholders, SavedRenewal};

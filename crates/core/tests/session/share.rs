@@ -1,7 +1,7 @@
 //! Share consumers: one share session for each member and broker, however the client's connections and slots lie.
 
 use crate::harness::{Rig, Sent, cluster, observation, primary_topics, topic};
-use pointsman_core::session::stream::Intake;
+use pointsman_core::{session::stream::Intake, snapshot::OneLog};
 use pointsman_wire::value::{Struct, Value};
 
 pub(crate) const SHARE_FETCH: (i16, i16) = (78, 1);
@@ -128,6 +128,24 @@ fn leader_moves(rig: &mut Rig, name: &str, leaders: &[i32]) {
     let moved = pointsman_core::cluster::topology::Observation { all_topics: false, ..moved };
     rig.primary.topology.merge(&moved, rig.now);
     rig.tick();
+}
+
+#[test]
+fn a_topic_that_is_closed_for_its_clean_copy_is_read_only_when_it_is_open_again() {
+    let mut rig = reader_of_two();
+    rig.one_log = Some(OneLog { closed: vec!["orders".into()], ..OneLog::default() }.into());
+    rig.publish();
+
+    let sent = ask(&mut rig, SHARE_FETCH, 1, &[], &[]);
+
+    assert_eq!(Vec::from_iter(sent.iter().flat_map(forgotten)), [(ORDERS, 0)]);
+    sent.iter().for_each(|s| answer(&mut rig, s, None));
+    let reply = rig.reply();
+    assert_eq!(entries(&rig, &reply), [("orders", 0, NOT_LEADER_OR_FOLLOWER, false)]);
+    rig.one_log = None;
+    rig.publish();
+    let sent = ask(&mut rig, SHARE_FETCH, 2, &[], &[]);
+    assert_eq!(Vec::from_iter(sent.iter().flat_map(named)), [((ORDERS, 0), false)]);
 }
 
 /// Broker 1 has slot 0. Of the other one another connection of the member may have a share session.

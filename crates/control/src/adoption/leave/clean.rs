@@ -12,17 +12,12 @@ use super::{
     report::{Order, TopicState},
     site::{self, Site, retried},
     topics::{self, Flaws},
+    translate,
 };
 use crate::{
     console::clients,
     handle::lists::List,
-    kafka::{
-        ACKS_MS, Brokers, Fault, Side,
-        admin::{
-            groups::{Commit, Commits},
-            topics::Setting,
-        },
-    },
+    kafka::{ACKS_MS, Brokers, Fault, Side, admin::topics::Setting},
 };
 use pointsman_core::{
     TopicPartition,
@@ -66,13 +61,14 @@ pub(super) async fn run(site: &mut Site<'_>, topic: &Arc<str>, order: &Order) ->
         check_stopped(site, topic, &logs).await?;
     }
     let why = match Box::pin(attempt(site, topic, (&logs, &left), order.accept_loss)).await {
-        Ok(Outcome::Replaced | Outcome::GivenUp) => return job::end(site, topic, site.id).await,
+        Ok(Outcome::Replaced) => return job::end(site, topic).await,
+        Ok(Outcome::GivenUp) => return job::give_up(site, topic, site.id).await,
         Ok(Outcome::Cancelled) => {
-            job::end(site, topic, site.id).await?;
+            job::end(site, topic).await?;
             format!("{CANCELLED}. The partitions that it had begun are clean, and the others are unchanged")
         }
         Ok(Outcome::Unchanged(why)) => {
-            let left = job::end(site, topic, site.id).await.err();
+            let left = job::end(site, topic).await.err();
             let closed =
                 left.map(|fault| format!(", but may stay closed until you repeat the step: {fault}"));
             format!("{why}. The topic is unchanged{}", closed.unwrap_or_default())
@@ -114,7 +110,7 @@ fn refuse<T>(topic: &str, why: &str) -> Result<T, Fault> {
 }
 
 async fn check_stopped(site: &mut Site<'_>, topic: &Arc<str>, logs: &[TopicPartition]) -> Result<(), Fault> {
-    stopped_groups(site, topic).await?;
+    groups::stopped(site, topic).await?;
     let before = site.brokers.offsets(logs).await;
     sleep(QUIET).await;
     retried!(site, check_no_reader(site, topic))?;
@@ -144,16 +140,6 @@ async fn check_no_reader(site: &mut Site<'_>, topic: &str) -> Result<(), Fault> 
             "client {id:?} at {address} has read topic {topic}, and is still connected: stop it first"
         ))),
         None => Ok(()),
-    }
-}
-
-async fn stopped_groups(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<groups::Group>, Fault> {
-    let groups = groups::read(site, &BTreeSet::new(), &[topic.clone()].into()).await?;
-    match groups.iter().find(|group| group.is_running) {
-        Some(group) => {
-            Err(Fault::lasting(format!("group {:?} reads topic {topic}: stop it first", group.name)))
-        }
-        None => Ok(groups),
     }
 }
 
@@ -213,10 +199,6 @@ async fn attempt(
             progress.partitions.iter_mut().for_each(|of| of.originals_end = None);
             job::advance(site, topic, &progress).await?;
             lifted::undo(site, &logs, progress.restore.clone()).await?;
-            // Any other reason can be a standby that does not follow.
-            if job.is_cancelled && !standbys.is_empty() {
-                lifted::await_stored(site, topic, &progress.restore).await?;
-            }
             return Ok(Outcome::Unchanged(why));
         }
         prepared => prepared?,
@@ -286,6 +268,7 @@ async fn append_all(
         let end = progress::number_behind(&site.log(log), end);
         progress::edit(progress, log, |of| {
             (of.originals_end, of.whole) = (Some(of.originals_end.map_or(end, |known| known.min(end))), None);
+            of.positions.clear();
         });
     }
     job::advance(site, topic, progress).await?;
@@ -320,9 +303,17 @@ async fn replace(
 ) -> Result<(), Fault> {
     let whole = read_back(site, progress, &mut copies, accept_loss).await?;
     await_standbys(site, &mut standbys, &copies, |own, copy| (own.end, copy.end)).await?;
-    progress.is_replacing = true;
-    job::advance(site, topic, progress).await?;
-    translate(site, topic, progress, &copies).await?;
+    translate::run(site, topic, progress, &copies).await?;
+    match translate::await_standbys(site, topic, &mut standbys, &copies).await {
+        Err(why) if accept_loss => site.warn(&format!("topic {topic}: {why}")),
+        Err(why) => {
+            return Err(Fault::lasting(format!(
+                "{why}; see `pointsman replication`, or add --accept-loss, and the group can read the topic again after a failover"
+            )));
+        }
+        Ok(()) => {}
+    }
+    retried!(site, translate::check(site, topic, &copies))?;
     retried!(site, check_no_reader(site, topic))?;
     check_unchanged(site, &whole).await?;
     job::owned(site, topic).await?;
@@ -333,9 +324,6 @@ async fn replace(
     }
     job::owned(site, topic).await?;
     alter(site, topic, &progress.restore).await?;
-    if !standbys.is_empty() {
-        lifted::await_stored(site, topic, &progress.restore).await?;
-    }
     tracing::info!(%topic, partitions = copies.len(), "the topic has a clean copy");
     Ok(())
 }
@@ -358,7 +346,7 @@ async fn read_back(
             continue;
         }
         let originals = present.start..copy.start.min(present.end);
-        let kept = kept_before(site, progress, log, originals.clone(), &[originals.end]).await?;
+        let kept = translate::kept_before(site, progress, log, originals.clone(), &[originals.end]).await?;
         let is_truncated =
             !originals.is_empty() && !readback::is_whole(site, (log, &*copy), copy.end - 1).await?;
         if kept == [copy.end.abs_diff(start_of(copy))] || (accept_loss && is_truncated) {
@@ -382,7 +370,7 @@ async fn abandon(
     progress: &mut CopyProgress,
     (log, copy): (&TopicPartition, &Range<i64>),
 ) -> Result<(), Fault> {
-    for group in stopped_groups(site, &log.0).await? {
+    for group in groups::stopped(site, &log.0).await? {
         if site.committed(&group.name).await?.get(log).is_some_and(|commit| commit.offset > copy.start) {
             return Err(Fault::lasting(format!(
                 "the copy of partition {} has lost records, and group {:?} is in it: move that back with `pointsman reset-offsets`",
@@ -477,86 +465,6 @@ async fn append(
         unread.start = next;
     }
     Ok(Some(unread.end..end))
-}
-
-/// For each of these offsets: how many originals before it belong in a copy.
-async fn kept_before(
-    site: &mut Site<'_>,
-    progress: &CopyProgress,
-    log: &TopicPartition,
-    originals: Range<i64>,
-    offsets: &[i64],
-) -> Result<Vec<u64>, Fault> {
-    let mut unread = originals.start..offsets.iter().copied().max().unwrap_or(0);
-    let (original, mut counts) =
-        (progress::original(site, progress, log, originals)?, vec![0; offsets.len()]);
-    while let Some(from) = unread.next() {
-        let original = original.clone();
-        let (kept, next) = site.read((log, from), true, move |fetched| original.kept(fetched, from)).await?;
-        for (count, end) in counts.iter_mut().zip(offsets) {
-            *count += kept.partition_point(|offset| offset < end) as u64;
-        }
-        unread.start = next;
-    }
-    Ok(counts)
-}
-
-/// A group continues behind as many copies as it has read originals. If some have vanished since the copy, it only repeats records.
-async fn translate(
-    site: &mut Site<'_>,
-    topic: &Arc<str>,
-    progress: &CopyProgress,
-    copies: &Copies,
-) -> Result<(), Fault> {
-    let groups = stopped_groups(site, topic).await?;
-    for (log, copy) in copies {
-        let mut due = Vec::new();
-        for group in &groups {
-            let commit = group.positions.get(log).map(|position| &position.direct);
-            due.extend(
-                commit.filter(|commit| commit.offset <= copy.start).map(|commit| (&group.name, commit)),
-            );
-        }
-        let start = site.offsets(log).await?.start;
-        let offsets = Vec::from_iter(due.iter().map(|(_, commit)| commit.offset));
-        let mut counts = kept_before(site, progress, log, start..copy.start, &offsets).await?;
-        // A count of other originals could skip records.
-        if progress::is_of_former_term(site, progress, log) {
-            for (group, _) in &due {
-                tracing::warn!(?group, %topic, partition = log.1, "after the switch the group reads the clean copy from its start");
-            }
-            counts.fill(0);
-        }
-        for ((group, commit), read) in due.into_iter().zip(counts) {
-            let offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
-            site.commit(group, &Commits::from([(log.clone(), Commit { offset, ..commit.clone() })])).await?;
-            // A standby's lower commit would outweigh one without a stamp.
-            let number = progress::number_of(&site.log(log), offset);
-            for standby in &site.chain.standbys {
-                site.chain.logs.note_missed(standby.id, group, Some(log.clone()), Some(number));
-            }
-        }
-    }
-    retried!(site, check_translated(site, topic, copies))
-}
-
-/// A consumer without membership may have committed meanwhile, and would lose its position. And a standby's lower commit counts until its
-/// correction is stored.
-async fn check_translated(site: &mut Site<'_>, topic: &Arc<str>, copies: &Copies) -> Result<(), Fault> {
-    for group in stopped_groups(site, topic).await? {
-        for (log, copy) in copies {
-            let is_behind = |commit: &Commit| commit.offset < start_of(copy);
-            if !group.positions.get(log).is_some_and(|at| is_behind(&at.direct)) {
-                continue;
-            }
-            return Err(if site.committed(&group.name).await?.get(log).is_none_or(is_behind) {
-                Fault::lasting(format!("group {:?} has committed meanwhile: stop it", group.name))
-            } else {
-                Fault::transient(format!("a standby still has an older commit of group {:?}", group.name))
-            });
-        }
-    }
-    Ok(())
 }
 
 async fn delete_originals(site: &mut Site<'_>, copies: &Copies) -> Result<(), Fault> {

@@ -7,12 +7,13 @@ use crate::{
     state::{State, copies},
 };
 use pointsman_core::{
-    access::reserved::{CANARY_TOPIC, COPY_GROUP, is_group, is_of_rehearsal},
+    access::reserved::{CANARY_TOPIC, COPY_GROUP, RESET_GROUP_PREFIX, is_of_rehearsal},
     config::{Address, ClusterConfig},
-    log::settings::is_harmless,
+    log::{Stamp, settings::is_harmless},
     support::error::GROUP_AUTHORIZATION_FAILED,
 };
 use pointsman_socket::Dialer;
+use serde_json::Value;
 use std::{sync::Arc, time::Duration};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -54,6 +55,26 @@ pub struct Adaptation {
 pub async fn unfit_topics(all: impl Iterator<Item = &Remains>, state: &State) -> Result<Vec<String>, String> {
     let sides = Vec::from_iter(all.map(|remains| &remains.side));
     Box::pin(unfit::find(&sides, state)).await.map_err(Fault::words)
+}
+
+/// Only sessions reserve these names, so a direct application can have one. `protocol`: empty unless the group has had members.
+async fn is_own_group(coordinator: &mut Connection, group: &str, protocol: &str) -> Result<bool, CallError> {
+    if group == COPY_GROUP && protocol.is_empty() {
+        let commits = within(DEADLINE, Admin::Broker(coordinator).committed(group)).await?;
+        return Ok(commits.values().all(|commit| commit.offset < 0 || is_checkpoint(&commit.metadata)));
+    }
+    let is_digest =
+        |id: &str| id.len() == 32 && id.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
+    let records_reset = protocol.is_empty() && group.strip_prefix(RESET_GROUP_PREFIX).is_some_and(is_digest);
+    Ok(records_reset || is_of_rehearsal(group))
+}
+
+/// That of a migration or of a clean copy, or a void one. A copy on a standby has a stamp too.
+fn is_checkpoint(metadata: &str) -> bool {
+    let mut metadata = metadata.to_owned();
+    Stamp::take(&mut metadata);
+    serde_json::from_str::<Value>(&metadata)
+        .is_ok_and(|value| value.is_null() || value["places"].is_string() || value["restore"].is_object())
 }
 
 impl Remains {
@@ -101,8 +122,11 @@ impl Remains {
         for (_, address, _) in seen.brokers.iter().filter(|_| has_commits) {
             let mut broker = live::open(&dialer, address, DEADLINE).await?;
             let listed = within(DEADLINE, Admin::Broker(&mut broker).groups()).await?;
-            let own = listed.into_iter().filter(|(group, _)| is_group(group));
-            groups.extend(own.map(|(group, _)| (group, address.clone())));
+            for (group, protocol) in listed {
+                if is_own_group(&mut broker, &group, &protocol).await? {
+                    groups.push((group, address.clone()));
+                }
+            }
         }
         let side = unfit::side(&cluster.name, dialer, &seen);
         let mut remains = Self { topics, groups, adaptations: Vec::new(), controller, side };

@@ -26,7 +26,10 @@ pub(super) struct Group {
 pub(super) struct Position {
     /// What a direct consumer needs: the cluster's own offset, and metadata without a stamp.
     pub(super) direct: Commit,
-    is_stored: bool,
+    /// The offset that clients of Pointsman see.
+    pub(super) seen: i64,
+    /// Whether the cluster has that direct commit.
+    pub(super) is_stored: bool,
     has_same_offset: bool,
 }
 
@@ -48,15 +51,26 @@ pub(super) async fn read(
                 .filter(is_right)
                 .map(|stored| stored.offset)
                 .or_else(|| log.unread_on(active, seen.offset));
-            let (has_same_offset, direct) =
-                (offset == Some(seen.offset), Commit { offset: offset.unwrap_or(0), ..seen });
+            let (has_same_offset, seen, direct) =
+                (offset == Some(seen.offset), seen.offset, Commit { offset: offset.unwrap_or(0), ..seen });
             group
                 .positions
-                .insert(key, Position { is_stored: stored == Some(&direct), direct, has_same_offset });
+                .insert(key, Position { is_stored: stored == Some(&direct), direct, seen, has_same_offset });
         }
         groups.push(group);
     }
     Ok(groups)
+}
+
+/// Those of a topic. Fails if one is running.
+pub(super) async fn stopped(site: &mut Site<'_>, topic: &Arc<str>) -> Result<Vec<Group>, Fault> {
+    let groups = read(site, &BTreeSet::new(), &[topic.clone()].into()).await?;
+    match groups.iter().find(|group| group.is_running) {
+        Some(group) => {
+            Err(Fault::lasting(format!("group {:?} reads topic {topic}: stop it first", group.name)))
+        }
+        None => Ok(groups),
+    }
 }
 
 /// A session knows of commits that only a standby has, and of groups that another chain coordinates.

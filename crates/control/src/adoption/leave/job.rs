@@ -73,9 +73,16 @@ pub(super) async fn cancel(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), 
     retried!(site, change(site, HoldChange::CancelCopy(topic.clone())))
 }
 
-/// Opens the topic, unless a later attempt has it.
-pub(super) async fn end(site: &mut Site<'_>, topic: &Arc<str>, attempt: u64) -> Result<(), Fault> {
+/// Opens the topic, unless a later attempt has it. The active cluster must have the former settings again.
+pub(super) async fn end(site: &mut Site<'_>, topic: &Arc<str>) -> Result<(), Fault> {
+    let attempt = site.id;
     retried!(site, change(site, HoldChange::EndCopy(topic.clone(), attempt)))?;
+    await_own_view(site, topic, |job| job.is_none_or(|job| job.attempt != attempt)).await
+}
+
+/// Opens it with the settings that it has now.
+pub(super) async fn give_up(site: &mut Site<'_>, topic: &Arc<str>, attempt: u64) -> Result<(), Fault> {
+    retried!(site, change(site, HoldChange::GiveUpCopy(topic.clone(), attempt)))?;
     await_own_view(site, topic, |job| job.is_none_or(|job| job.attempt != attempt)).await
 }
 
@@ -93,7 +100,7 @@ async fn await_own_view(
 
 async fn change(site: &mut Site<'_>, change: HoldChange) -> Result<(), Fault> {
     let (handle, id) = (site.handle, &site.chain.id);
-    let is_end = matches!(change, HoldChange::EndCopy(..));
+    let is_end = matches!(change, HoldChange::EndCopy(..) | HoldChange::GiveUpCopy(..));
     let order = Order { chain: id.own_name().map(Into::into), ..Command::Holds(change).into() };
     match handle.command(id.virtual_cluster().into(), order).await.map_err(lasting)? {
         // The leader answers when etcd has the state.

@@ -7,25 +7,13 @@ use crate::kafka::{
 };
 use pointsman_core::{
     TopicPartition,
-    log::settings::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE, is_same},
+    log::settings::{CLEANUP_POLICY, LIFTED, RETENTION_BYTES, RETENTION_MS, is_same},
 };
 use pointsman_wire::ApiKey;
 use std::{collections::BTreeMap, slice::from_ref};
 
 /// Settings of a topic; `None`: it has no override.
 pub(super) type Overrides = BTreeMap<String, Option<String>>;
-
-const UNLIMITED: &str = "9223372036854775807";
-/// Meanwhile the topic deletes nothing, and takes records with their timestamps. A cleaner would prefer the copy of an old value.
-const LIFTED: [(&str, &str); 7] = [
-    (CLEANUP_POLICY, "delete"),
-    (RETENTION_MS, "-1"),
-    (RETENTION_BYTES, "-1"),
-    (TIMESTAMP_TYPE, "CreateTime"),
-    ("message.timestamp.after.max.ms", UNLIMITED),
-    ("message.timestamp.before.max.ms", UNLIMITED),
-    ("message.timestamp.difference.max.ms", UNLIMITED),
-];
 
 /// What the topic has to get back of these settings.
 pub(super) fn to_restore(present: &[Setting]) -> Overrides {
@@ -88,22 +76,6 @@ pub(super) async fn undo(
         }
         restored => restored,
     }
-}
-
-/// Waits until the state has the restored settings. Otherwise a standby that takes over would keep the lifted ones.
-pub(super) async fn await_stored(site: &mut Site<'_>, topic: &str, restore: &Overrides) -> Result<(), Fault> {
-    retried!(site, async {
-        let chain = site.present().await?;
-        let ledger = chain.logs.topics.ledger(topic).ok().flatten();
-        let is_lifted = |(name, value): &(&str, &str)| {
-            let intent = ledger.as_ref().and_then(|ledger| ledger.intent(name));
-            restore.contains_key(*name) && intent.is_some_and(|intent| is_same(name, intent, value))
-        };
-        match LIFTED.iter().any(is_lifted) {
-            true => Err(Fault::transient("the standbys have not followed its restored settings")),
-            false => Ok(()),
-        }
-    })
 }
 
 pub(super) fn can_delete(setting: &Setting) -> bool {

@@ -5,6 +5,7 @@
 //! | `topics.rs` | finds fillers, hidden records, and records on other clusters |
 //! | `groups.rs` | gives stopped groups their commits in the cluster's own offsets |
 //! | `clean.rs` | replaces the records of a partition by those that clients of Pointsman get |
+//! | `translate.rs` | moves the groups to that copy, on every cluster |
 //! | `lifted.rs` | turns retention and compaction off meanwhile |
 //! | `job.rs` | closes the topic, holds the chain, and stores how far the copy is |
 //! | `progress.rs` | finds that progress on the cluster that is active now |
@@ -26,6 +27,7 @@ pub(crate) mod report;
 pub mod resume;
 mod site;
 mod topics;
+mod translate;
 mod unfit;
 
 use crate::{
@@ -127,7 +129,7 @@ async fn step(site: &mut Site<'_>, order: &Order) -> Result<(), Fault> {
         for (topic, copy) in &chain.holds.clean_copies {
             let exists = chain.active.topic_id(topic).is_some() && has(chain, topic);
             if order.topics.contains(topic) && !exists && order.accept_loss {
-                job::end(site, topic, copy.attempt).await?;
+                job::give_up(site, topic, copy.attempt).await?;
                 names.remove(topic);
             } else if order.topics.contains(topic) && !exists {
                 return Err(Fault::lasting(format!(

@@ -24,6 +24,7 @@ pub(super) fn first(site: &Site<'_>, logs: &[TopicPartition], left: &Checkpoints
         index: log.1,
         originals_end: left.get(log).map(|_| site.log(log).open().first),
         whole: left.get(log).and_then(|known| Some(whole(site, log, known.copy.as_ref()?))),
+        positions: Vec::new(),
     };
     CopyProgress {
         restore: left.values().flat_map(|known| known.restore.clone()).collect(),
@@ -96,7 +97,7 @@ pub(super) async fn find_copies(
     is_cancelled: bool,
 ) -> Result<Result<Copies, String>, Fault> {
     let mut copies = Copies::new();
-    for &PartitionProgress { index, originals_end, whole } in &progress.partitions {
+    for &PartitionProgress { index, originals_end, whole, .. } in &progress.partitions {
         let log = (topic.clone(), index);
         if is_cancelled && originals_end.is_none() {
             continue;
@@ -144,7 +145,7 @@ fn own_spans(log: &Log) -> impl DoubleEndedIterator<Item = &Span> {
     log.spans().iter().filter(|span| span.cluster == log.open().cluster)
 }
 
-fn of<'a>(progress: &'a CopyProgress, log: &TopicPartition) -> Option<&'a PartitionProgress> {
+pub(super) fn of<'a>(progress: &'a CopyProgress, log: &TopicPartition) -> Option<&'a PartitionProgress> {
     progress.partitions.iter().find(|of| of.index == log.1)
 }
 

@@ -8,7 +8,7 @@ use crate::{
 use pointsman_core::{
     Now, TopicPartition,
     cluster::{Growth, LogOffsets},
-    failover::moves::Step,
+    failover::{CopyProgress, moves::Step},
     fleet::{Copying, InUse},
     limits::{COPY_REQUEST, ENDS_WAIT, GROWTH_REPORTED},
     log::{
@@ -280,6 +280,25 @@ impl ChainLogs {
             .iter()
             .filter(|change| topics.replace_ledger(&change.topic, change.before.as_ref(), &change.after))
             .count()
+    }
+
+    /// Lets every cluster get the settings back that a topic had before its clean copy. Returns false if a move is in the way.
+    ///
+    /// `is_restored`: the active cluster has them already.
+    pub(in super::super) fn end_lift(
+        &mut self,
+        topic: &Arc<str>,
+        copy: &CopyProgress,
+        is_restored: bool,
+    ) -> bool {
+        let (Ok(Some(before)), Some(active)) =
+            (self.topics.ledger(topic), self.clusters.as_ref().map(|all| all.home))
+        else {
+            return true;
+        };
+        let mut after = before.clone();
+        after.end_lift(&copy.restore, is_restored.then_some(active));
+        self.change_ledgers(active, &[LedgerChange { topic: topic.clone(), before: Some(before), after }]) > 0
     }
 
     /// The records of topics that have left the chain are read on its active cluster, unless its copy has ended.

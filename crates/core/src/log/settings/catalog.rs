@@ -36,6 +36,17 @@ pub const MIN_IN_SYNC: &str = "min.insync.replicas";
 pub const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 pub(super) const SIZE_LIMITS: [&str; 2] = ["max.message.bytes", "segment.bytes"];
 pub(super) const AHEAD_MS: &str = "message.timestamp.after.max.ms";
+/// The values during a clean copy. The topic deletes nothing, and takes records with their timestamps. A cleaner would prefer the copy of an
+/// old value.
+pub const LIFTED: [(&str, &str); 7] = [
+    (CLEANUP_POLICY, "delete"),
+    (RETENTION_MS, "-1"),
+    (RETENTION_BYTES, "-1"),
+    (TIMESTAMP_TYPE, "CreateTime"),
+    (AHEAD_MS, ANY_TIME),
+    (AGE_LIMITS[0], ANY_TIME),
+    (AGE_LIMITS[1], ANY_TIME),
+];
 
 /// Settings that decide which records a topic keeps. Releases without a ledger create a copy with overrides for all of them.
 pub(super) const ESSENTIAL: [&str; 8] = [

@@ -4,7 +4,8 @@
 
 use super::{
     catalog::{
-        self, ANY_TIME, CLEANUP_POLICY, ESSENTIAL, MIN_IN_SYNC, OUTAGE_TOMBSTONES, POLICY_STEP, TOMBSTONES_MS,
+        self, ANY_TIME, CLEANUP_POLICY, ESSENTIAL, LIFTED, MIN_IN_SYNC, OUTAGE_TOMBSTONES, POLICY_STEP,
+        TOMBSTONES_MS,
     },
     observed::{Observed, Value},
 };
@@ -137,6 +138,37 @@ impl Ledger {
     /// Records that a cluster is about to get this override, so that it is not taken for intent.
     pub fn note_write(&mut self, cluster: ClusterId, name: &str, value: &str) {
         self.entry(name).on.entry(cluster).or_default().writing = Writing::Override(Some(value.into()));
+    }
+
+    /// Ends the [lifted values](LIFTED) of a clean copy on all clusters. Any of them may have those unseen, even one that is down now.
+    ///
+    /// `restore`: the overrides before the copy. `restored_on`: the cluster that is known to have them again.
+    pub fn end_lift(&mut self, restore: &BTreeMap<String, Option<String>>, restored_on: Option<ClusterId>) {
+        let clusters = Vec::from_iter(self.clusters.keys().copied());
+        for (name, lifted) in LIFTED {
+            let Some(before) = restore.get(name) else { continue };
+            let is_lifted =
+                |value: Option<&str>| value.is_some_and(|value| catalog::is_same(name, value, lifted));
+            let Entry { wanted, on } = self.entry(name);
+            // A user can have changed it just before the copy.
+            let is_unseen = restored_on
+                .is_some_and(|id| on.get(&id).and_then(|seen| seen.own.as_ref()) != before.as_ref());
+            if is_lifted(wanted.intent()) || (is_unseen && (before.is_some() || wanted.intent().is_some())) {
+                *wanted = before.clone().map_or(Entry::new(name).wanted, Wanted::Intent);
+            }
+            for cluster in &clusters {
+                let seen = on.entry(*cluster).or_default();
+                if restored_on == Some(*cluster) {
+                    seen.own.clone_from(before);
+                } else if is_lifted(seen.own.as_deref()) {
+                    seen.writing = Writing::Override(before.clone());
+                } else {
+                    seen.writing = Writing::Override(Some(lifted.into()));
+                }
+                seen.is_found &= seen.own != *before && !is_lifted(seen.own.as_deref());
+            }
+        }
+        self.shrink();
     }
 
     /// Whether a cluster was last seen as the active one.

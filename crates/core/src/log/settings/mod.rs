@@ -12,8 +12,8 @@ mod tests;
 mod verdict;
 
 pub use catalog::{
-    APPEND_TIME, CLEANUP_POLICY, MIN_IN_SYNC, POLICY_STEP, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_TYPE,
-    TOMBSTONES_MS, UNCLEAN_ELECTION, is_harmless, is_reached_by_step, is_same, is_vital,
+    APPEND_TIME, CLEANUP_POLICY, LIFTED, MIN_IN_SYNC, POLICY_STEP, RETENTION_BYTES, RETENTION_MS,
+    TIMESTAMP_TYPE, TOMBSTONES_MS, UNCLEAN_ELECTION, is_harmless, is_reached_by_step, is_same, is_vital,
 };
 pub use ledger::{Ledger, Note};
 pub use observed::{Observed, Value};

@@ -476,3 +476,29 @@ fn a_table_keeps_its_tombstones_from_the_loss_of_a_cluster_until_its_late_record
     assert_eq!(steps, [false, true, true, true, false]);
     assert_eq!(chain.clusters[0].overrides, map(&[(CLEANUP_POLICY, "compact")]));
 }
+
+proptest! {
+    #[test]
+    fn every_cluster_gets_its_settings_back_after_a_clean_copy(
+        steps in prop::collection::vec((0..3_usize, prop::option::of(0..3_usize)), 1..5),
+        next in 0..3_usize,
+    ) {
+        let mut chain = Chain::stock();
+        chain.clusters[0].set(CLEANUP_POLICY, Some("compact"));
+        chain.settle_on(0);
+        let restore = BTreeMap::from([(CLEANUP_POLICY.into(), Some("compact".into())), (RETENTION_MS.into(), None)]);
+        for (active, compared) in steps {
+            chain.active = active;
+            chain.clusters[active].overrides = map(&LIFTED[..2]);
+            compared.into_iter().for_each(|with| chain.play(&Event::Compare(with, 0, [false, true])));
+        }
+        chain.clusters[chain.active].overrides = map(&[(CLEANUP_POLICY, "compact")]);
+        let (before, mut after) = (chain.ledger(), chain.ledger());
+
+        after.end_lift(&restore, Some(ClusterId(chain.active.try_into().unwrap())));
+
+        assert!(chain.stored.replace_ledger(&"t".into(), Some(&before), &after));
+        chain.settle_on(next);
+        assert_eq!(chain.clusters.map(|of| of.overrides), [(); 3].map(|()| map(&[(CLEANUP_POLICY, "compact")])));
+    }
+}

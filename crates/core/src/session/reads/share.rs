@@ -296,6 +296,7 @@ impl Session {
     }
 
     /// What to send to each broker, and the partitions (indices into the scan, ascending) that have no leader behind this connection's slot.
+    /// A topic that is closed for its clean copy has none.
     fn errands(
         &self,
         key: ApiKey,
@@ -305,8 +306,9 @@ impl Session {
         cx: &Context<'_>,
     ) -> (Errands, Vec<usize>) {
         let anywhere = self.client.slot.is_none() || self.is_apart();
+        let closed = cx.chain.logs().map_or(&[][..], |logs| &logs.closed);
         let seat_of = |place: &TopicPartition| {
-            let leader = cx.leader(&place.0, place.1)?;
+            let leader = cx.leader(&place.0, place.1).filter(|_| !closed.contains(&place.0))?;
             let topic = cx.topology.topics.get(&place.0)?.id;
             (anywhere || self.is_own(leader, cx)).then_some(Seat { leader, topic })
         };
