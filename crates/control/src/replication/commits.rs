@@ -31,7 +31,7 @@ use std::{
 };
 use tokio::time::timeout;
 use turn::{Blockers, Group, Turn};
-use write::write_each;
+use write::{Writers, write_each};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two lists of all groups. That also renews entries which have expired on the standby.
@@ -47,6 +47,7 @@ struct Follower {
     link: Arc<Link>,
     source: Coordinators,
     target: Coordinators,
+    writers: Writers,
     groups: BTreeMap<Box<str>, Group>,
     pass: Pass,
     readings: Readings,
@@ -76,7 +77,8 @@ struct Pass {
 pub(super) async fn run(link: Arc<Link>) {
     let [source, target] = [&link.source, &link.target].map(Coordinators::new);
     let (groups, pass, readings) = (BTreeMap::new(), Pass::default(), Readings::new(&link.source));
-    let follower = Follower { link: link.clone(), source, target, groups, pass, readings };
+    let writers = Writers::new(&link.target);
+    let follower = Follower { link: link.clone(), source, target, writers, groups, pass, readings };
     let has_returned = AtomicBool::new(false);
     tokio::join!(Box::pin(follower.run(&has_returned)), watch_returns(&link, &has_returned));
 }
@@ -209,7 +211,7 @@ impl Follower {
 
     /// The turns that only copy commits, with shared requests. Returns their groups. After any fault the others get a turn of their own.
     async fn plain_turns(&mut self, names: &[Box<str>]) -> BTreeSet<Arc<str>> {
-        let Self { link, source, target, groups, .. } = self;
+        let Self { link, source, target, writers, groups, .. } = self;
         let is_sound = |name: &str| groups.get(name).is_none_or(|known| known.fault.is_none());
         let sound = names.iter().filter(|name| link.is_up() && is_sound(name));
         let plans = Vec::from_iter(sound.map(|name| Plan::new(link, name)));
@@ -227,7 +229,7 @@ impl Follower {
                 None => {}
             }
         }
-        done.extend(write_each(target, || link.begin_write(), writes).await);
+        done.extend(write_each(target, writers, || link.begin_write(), writes).await);
         for plan in plans.iter().filter(|plan| done.contains(plan.group)) {
             let known = groups.entry(plan.group.into()).or_default();
             Turn { plan, known, source, target, corrected, postponed: BTreeMap::new() }

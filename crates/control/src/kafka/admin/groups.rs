@@ -290,6 +290,24 @@ impl crate::kafka::Connection {
         Ok(answers.iter().map(committed).collect())
     }
 
+    /// The same as [`Self::committed_all`] in one request (KIP-709). `None`: the broker lacks that version, or its response is
+    /// too large, malformed or incomplete. The connection may then have to be reopened.
+    pub(crate) async fn committed_together(
+        &mut self,
+        groups: &[Arc<str>],
+        only_stable: bool,
+    ) -> Result<Option<Vec<Result<Commits, CallError>>>, CallError> {
+        let asked = Vec::from_iter(groups.iter().map(|group| all_topics_of(group)));
+        let request = Struct::new().with("Groups", asked).with("RequireStable", only_stable);
+        let answer = match self.call(ApiKey::OFFSET_FETCH, 8..=8, &request).await {
+            Err(CallError::Protocol(_)) => return Ok(None),
+            answer => answer?,
+        };
+        // The response may have another order.
+        let part = |group: &Arc<str>| answer.structs("Groups").find(|part| part.str("GroupId") == &**group);
+        Ok(groups.iter().map(|group| part(group).map(committed)).collect())
+    }
+
     pub(crate) async fn commit_all(
         &mut self,
         groups: &[(Arc<str>, Commits)],

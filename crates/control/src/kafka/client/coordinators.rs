@@ -6,6 +6,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 /// Requests in flight to one broker. They must fit into the buffers of a connection.
 pub(crate) const PIPELINED: usize = 64;
+/// More groups than these are read in one request. A broker serves the requests of a connection one after another.
+const READ_APART: usize = 16;
 /// Coordinators that are remembered.
 const KNOWN: usize = 100_000;
 
@@ -55,6 +57,16 @@ impl Coordinators {
 
     pub(crate) fn forget(&mut self, group: &str) {
         self.nodes.remove(group);
+    }
+
+    /// Hands what is known of these groups to the coordinators of the same cluster that have other connections.
+    pub(crate) fn hand_over<'a>(&mut self, groups: impl Iterator<Item = &'a Arc<str>>, to: &mut Self) {
+        to.nodes.extend(groups.filter_map(|group| self.nodes.remove_entry(group)));
+    }
+
+    /// Undoes [`Self::hand_over`].
+    pub(crate) fn take_back(&mut self, from: &mut Self) {
+        self.nodes.extend(std::mem::take(&mut from.nodes));
     }
 
     /// All groups that can have offsets. It stops at the first fault.
@@ -208,20 +220,99 @@ async fn call_one(
     call: Call,
     groups: &[(Arc<str>, Commits)],
 ) -> Result<Vec<Result<Commits, CallError>>, Fault> {
-    let ((side, connection), mut answers) = (brokers.connection(node).await?, Vec::new());
-    for some in groups.chunks(PIPELINED) {
-        match call {
-            Call::Read(only_stable) => {
+    let mut answers = Vec::new();
+    match call {
+        Call::Read(only_stable) => {
+            for some in groups.chunks(PIPELINED) {
                 let names = Vec::from_iter(some.iter().map(|(group, _)| group.clone()));
-                answers.extend(side.ask(connection.committed_all(&names, only_stable)).await?);
+                answers.extend(read_some(brokers, node, &names, only_stable).await?);
             }
-            Call::Write => answers.extend(
-                side.ask(connection.commit_all(some))
-                    .await?
-                    .into_iter()
-                    .map(|done| done.map(|()| Commits::new())),
-            ),
+        }
+        Call::Write => {
+            let (side, connection) = brokers.connection(node).await?;
+            for some in groups.chunks(PIPELINED) {
+                let done = side.ask(connection.commit_all(some)).await?;
+                answers.extend(done.into_iter().map(|done| done.map(|()| Commits::new())));
+            }
         }
     }
     Ok(answers)
+}
+
+async fn read_some(
+    brokers: &mut Brokers,
+    node: i32,
+    groups: &[Arc<str>],
+    only_stable: bool,
+) -> Result<Vec<Result<Commits, CallError>>, Fault> {
+    if groups.len() > READ_APART {
+        let (side, connection) = brokers.connection(node).await?;
+        if let Some(answers) = side.ask(connection.committed_together(groups, only_stable)).await? {
+            return Ok(answers);
+        }
+    }
+    let (side, connection) = brokers.connection(node).await?;
+    side.ask(connection.committed_all(groups, only_stable)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka::admin::groups::Commit;
+    use pointsman_core::limits::{COPY_REQUEST, MAX_CONTROL_RESPONSE};
+    use pointsman_sandbox::{Action, Cluster, ClusterSpec, Injected};
+    use pointsman_wire::{ApiKey, Struct, Value};
+    use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+    use tokio::time::timeout;
+
+    /// Reads so many groups with different commits, and returns the number of requests. `alter` gets the groups of each response.
+    async fn requests(spec: ClusterSpec, groups: usize, alter: fn(&mut Vec<Value>)) -> usize {
+        let node = spec.base_node_id;
+        let cluster = Cluster::start(spec).await.expect("a sandbox");
+        cluster.create_topic("orders", 1, 1, &[]).expect("a topic");
+        let mut coordinators = Coordinators::new(&Side::of_one_broker(node, cluster.addresses()[0].port()));
+        let commits =
+            |offset| Commits::from([(("orders".into(), 0), Commit { offset, metadata: String::new() })]);
+        let written = ByGroup::from_iter((0..).take(groups).map(|at| (format!("g{at}").into(), commits(at))));
+        // A cluster creates its log of offsets at the first question.
+        let write = async {
+            let is_done = |answers: ByGroup<Result<Commits, CallError>>| answers.values().all(Result::is_ok);
+            while !coordinators.call(Call::Write, written.clone()).await.is_ok_and(is_done) {}
+        };
+        timeout(COPY_REQUEST, write).await.expect("each group has a coordinator");
+        let count = Arc::new(AtomicUsize::new(0));
+        let counted = count.clone();
+        let action = Action::Alter(Arc::new(move |answer: &mut Struct| {
+            counted.fetch_add(1, SeqCst);
+            answer.array_mut("Groups").into_iter().for_each(alter);
+        }));
+        cluster.inject(Injected { api: ApiKey::OFFSET_FETCH.0, broker: None, times: usize::MAX, action });
+
+        let read = coordinators.read(&Vec::from_iter(written.keys().cloned()), true).await;
+
+        assert_eq!(read.ok(), Some(written));
+        count.load(SeqCst)
+    }
+
+    fn east() -> ClusterSpec {
+        ClusterSpec::new("east", 1)
+    }
+
+    #[tokio::test]
+    async fn many_groups_share_a_request_in_any_order_and_few_do_not() {
+        assert_eq!(requests(east(), 3 * PIPELINED, |groups| groups.reverse()).await, 3);
+        assert_eq!(requests(east(), READ_APART, |_| ()).await, READ_APART);
+    }
+
+    #[tokio::test]
+    async fn groups_are_read_apart_from_an_old_broker_and_after_an_incomplete_or_too_large_response() {
+        let enlarge = |groups: &mut Vec<Value>| {
+            let padding = Struct::new().with("GroupId", &*"x".repeat(16 << 10));
+            groups.extend(std::iter::repeat_n(Value::from(padding), MAX_CONTROL_RESPONSE / (16 << 10)));
+        };
+
+        assert_eq!(requests(ClusterSpec { has_topic_ids: false, ..east() }, 20, |_| ()).await, 20);
+        assert_eq!(requests(east(), 20, |groups| groups.truncate(19)).await, 1 + 20);
+        assert_eq!(requests(east(), 20, enlarge).await, 1 + 20);
+    }
 }

@@ -23,7 +23,7 @@ use pointsman_core::{
     support::error::UNKNOWN_MEMBER_ID,
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     pin::pin,
     sync::{Arc, Weak},
     task::Waker,
@@ -121,10 +121,6 @@ pub(super) async fn run(standby: Standby, kind: Kind) {
 }
 
 impl Pending {
-    fn is(&self, errand: &Arc<Errand>) -> bool {
-        std::ptr::eq(self.errand.as_ptr(), Arc::as_ptr(errand))
-    }
-
     /// Whether it is a commit that may concern a refused topic.
     fn is_refused(&self, standby: &Standby) -> bool {
         self.committer.is_some()
@@ -210,12 +206,16 @@ impl Runner {
 
     async fn take_new(&mut self) -> Result<(), Failure> {
         let mut new = self.standby.marks.errands();
-        // The others are done, or have gone to a helper.
-        self.pending.retain(|known| new.iter().any(|errand| known.is(errand)));
+        // The others are done, or have gone to a helper. A weak reference keeps its address from being used again.
+        keep_open_and_new(
+            &mut self.pending,
+            |known| known.errand.as_ptr().addr(),
+            &mut new,
+            |errand| Arc::as_ptr(errand).addr(),
+        );
         new.retain(|errand| {
             matches!(errand.job, Job::Commit(..)) == (self.kind == Kind::Commits)
                 && !matches!(errand.job, Job::Note(_))
-                && !self.pending.iter().any(|known| known.is(errand))
         });
         let mut barrier = None;
         if self.kind == Kind::Barriers && !new.is_empty() {
@@ -346,6 +346,20 @@ impl Runner {
     }
 }
 
+/// Leaves in `known` what is also in `all`, and in `all` what is not in `known`. Both keep their order.
+fn keep_open_and_new<K, A>(
+    known: &mut Vec<K>,
+    known_key: impl Fn(&K) -> usize,
+    all: &mut Vec<A>,
+    key: impl Fn(&A) -> usize,
+) {
+    let (mut known_keys, mut all_keys) = (BTreeSet::new(), BTreeSet::new());
+    known_keys.extend(known.iter().map(&known_key));
+    all_keys.extend(all.iter().map(&key));
+    known.retain(|item| all_keys.contains(&known_key(item)));
+    all.retain(|item| !known_keys.contains(&key(item)));
+}
+
 /// Gives the requests to one cluster their deadline.
 fn on<T>(
     standby: &Standby,
@@ -357,5 +371,27 @@ fn on<T>(
         let why = "no result in time: a transaction with offsets has not ended, or a broker is slow";
         let outcome = work.await.unwrap_or_else(|_| Err(side.transient(why)));
         outcome.map_err(|fault| Failure(fault, side.id == standby.link.target.id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    #[test]
+    fn new_errands_are_told_from_pending_ones_in_two_steps_each() {
+        let (mut known, mut all) = (Vec::from_iter((0..5_000).rev()), Vec::from_iter((1_000..6_000).rev()));
+        let steps = Cell::new(0);
+        let key = |errand: &usize| {
+            steps.set(steps.get() + 1);
+            *errand
+        };
+
+        keep_open_and_new(&mut known, key, &mut all, key);
+
+        assert!(known.into_iter().eq((1_000..5_000).rev()));
+        assert!(all.into_iter().eq((5_000..6_000).rev()));
+        assert_eq!(steps.get(), 2 * 10_000);
     }
 }
