@@ -1,4 +1,4 @@
-//! `pointsman state`: moves the state between a file and etcd.
+//! `pointsman state`: moves the state and its failover reports between a file and etcd.
 
 use crate::{
     args::{StateAction, StateArgs},
@@ -6,7 +6,7 @@ use crate::{
 };
 use pointsman_control::{
     reload,
-    state::{self, FileStore, StateStore},
+    state::{self, Export, ExportedReports, FileStore, StateStore},
 };
 use pointsman_core::config::{Config, StateConfig};
 use std::{io::Write, path::Path};
@@ -26,7 +26,10 @@ fn export(config: &Config, runtime: &Runtime) -> Result<(), String> {
     let _in_runtime = runtime.enter();
     let stored = state::reader(config).and_then(|store| store.load()).map_err(|error| error.to_string())?;
     let stored = stored.ok_or("there is no state yet: Pointsman stores one when it runs")?;
-    let text = stored.text().map_err(|error| error.to_string())?;
+    let Export { text, damaged } = runtime.block_on(Export::new(&stored, &config.state))?;
+    for id in damaged {
+        eprintln!("pointsman: warning: failover report {id} is damaged, and is left out");
+    }
     std::io::stdout().write_all(text.as_bytes()).map_err(|error| format!("standard output: {error}"))
 }
 
@@ -36,14 +39,24 @@ fn import(config: &Config, runtime: &Runtime, file: &Path, replace: bool) -> Res
     }
     let new = FileStore::shared(file).load().map_err(|error| error.to_string())?;
     let new = new.ok_or_else(|| format!("{} does not exist", file.display()))?;
+    let reports = runtime.block_on(ExportedReports::read(file))?;
     let store = runtime.block_on(state::open(config)).map_err(|error| error.to_string())?;
     let done = match store.load() {
         Ok(Some(old)) if !replace => {
             Err(format!("there is a state of generation {} already; `--replace` replaces it", old.generation))
         }
-        Ok(_) => store.store(&new).map_err(|error| format!("the state cannot be stored: {error}")),
+        // The state comes last, so that a failed import can be repeated as it is.
+        Ok(_) => runtime.block_on(reports.store(&config.state)).and_then(|count| {
+            store.store(&new).map(|()| count).map_err(|error| format!("the state cannot be stored: {error}"))
+        }),
         Err(error) => Err(error.to_string()),
     };
     store.close();
-    done.inspect(|()| eprintln!("pointsman: stored the state of generation {}", new.generation))
+    let reports = match done? {
+        0 => String::new(),
+        1 => ", and 1 failover report".into(),
+        count => format!(", and {count} failover reports"),
+    };
+    eprintln!("pointsman: stored the state of generation {}{reports}", new.generation);
+    Ok(())
 }

@@ -139,7 +139,7 @@ pub(crate) struct SwitchArgs {
 
 /// Move the stored state between a file and etcd
 ///
-/// `state` in the configuration says where it is.
+/// `state` in the configuration says where it is. The reports of failovers move with it.
 ///
 /// Exit codes: 0 done, 1 nothing was changed, 2 wrong usage.
 #[derive(Debug, Args)]

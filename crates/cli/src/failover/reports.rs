@@ -12,7 +12,7 @@ use crate::{
 };
 use pointsman_core::support::date;
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, process::ExitCode};
+use std::process::ExitCode;
 
 /// What each fate means for producers.
 const FATES: [(&str, &str); 6] = [
@@ -110,9 +110,8 @@ fn report_page(report: &Value) -> String {
     }
     let fates = FATES.iter().filter(|(fate, _)| ranges.iter().any(|range| range["fate"] == *fate));
     lines.extend(fates.map(|(fate, meaning)| format!("{fate}: {meaning}")));
-    let by_topic = BTreeMap::from_iter(ranges.iter().map(|of| (text(&of["topic"]), list(&of["producers"]))));
-    lines
-        .extend(by_topic.into_iter().map(|(topic, all)| format!("producers of {topic}: {}", producers(all))));
+    let by_topic = report["producers"].as_object().into_iter().flatten();
+    lines.extend(by_topic.map(|(topic, all)| format!("producers of {topic}: {}", producers(list(all)))));
     lines.extend(closed.is_null().then(|| next_step(report)));
     lines.join("\n") + "\n"
 }

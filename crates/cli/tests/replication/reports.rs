@@ -1,12 +1,13 @@
 //! `pointsman failover reports`.
 
 use super::{client::*, fleet::join, world::*};
-use pointsman_sandbox::client::batch::Stamp;
+use pointsman_sandbox::{ClusterSpec, client::batch::Stamp};
 use pointsman_testkit::{
     etcd::etcd_or_skip,
     fleet::{host, state},
 };
 use serde_json::{Value, json};
+use std::fs;
 
 const LOSS: &str = "failover report 1: at least 2 records were lost with primary";
 
@@ -35,6 +36,10 @@ fn until_range(world: &World, fields: &Value) -> Value {
         let matches = report["ranges"][1].is_null() && fields.as_object().expect("fields").iter().all(has);
         matches.then_some(report).ok_or(text)
     })
+}
+
+fn open_report(world: &World) -> Value {
+    world.status()["virtual_clusters"][0]["failover_reports"][0].clone()
 }
 
 #[track_caller]
@@ -139,6 +144,71 @@ fn a_topic_without_a_copy_is_lost_from_its_start() {
 }
 
 #[test]
+fn a_cluster_that_returns_empty_with_the_same_topic_ids_or_none_has_lost_its_records() {
+    for has_topic_ids in [true, false] {
+        let mut world = World::with(2, |spec| ClusterSpec { has_topic_ids, ..spec });
+        world.main += ", copy: { exclude: [table] }";
+        world.direct[PRIMARY].create(TABLE.0, 1, &[]);
+        let world = world.start();
+        world.write_copied(ORDERS, "a");
+        until_polled(&world);
+        world.client.write(TABLE, "x");
+        let _connected = fail_over_without_two_records(&world);
+        until_eq(|| open_report(&world)["missing_records"].clone(), &3);
+
+        [ORDERS, TABLE].iter().for_each(|(topic, index)| world.clusters[PRIMARY].truncate(topic, *index, 0));
+        world.revive(PRIMARY);
+
+        until_eq(|| ["missing_records", "lost_records"].map(|sum| open_report(&world)[sum].clone()), &[0, 3]);
+    }
+}
+
+#[test]
+fn an_uncopied_topic_counts_once_after_a_restart_and_is_not_lost_if_it_returns() {
+    let mut world = World::new(2);
+    world.main += ", copy: { exclude: [table] }";
+    world.direct[PRIMARY].create(TABLE.0, 1, &[]);
+    world.direct[PRIMARY].write(TABLE, "x y z");
+    world.direct[PRIMARY].delete_before(TABLE, 1);
+    let mut world = world.start();
+    world.write_copied(ORDERS, "a");
+    until_polled(&world);
+    world.fail_over();
+    until_eq(|| open_report(&world)["missing_records"].clone(), &2);
+
+    world.restart(|_| ());
+
+    // The first round of the new process both reads the report and adds to it.
+    assert_eq!(until(|| open_report(&world)["missing_records"].as_u64().ok_or("no report".into())), 2);
+    world.revive(PRIMARY);
+    until_eq(|| open_report(&world)["needs_attention"].clone(), &false);
+}
+
+#[test]
+fn an_exported_state_takes_its_reports_along() {
+    let mut world = World::copied(2, "a");
+    let _connected = fail_over_without_two_records(&world);
+    let before = until_range(&world, &json!({ "fate": "missing", "records": 2 }));
+    world.instances[0].process.kill();
+    let [state, reports, export] = ["state.json", "state.json.reports", "export.json"]
+        .map(|name| world.instances[0].config.with_file_name(name));
+    let import = |text: &str| {
+        fs::write(&export, text).expect("a writable directory");
+        world.with_file(&format!("state import {}", export.display()))
+    };
+
+    let text = world.with_file("state export").expect("a state");
+
+    fs::remove_file(&state).and_then(|()| fs::remove_dir_all(reports)).expect("both exist");
+    let error = import(&text.replace("=billing", "=damaged")).expect_err("a wrong checksum");
+    assert!(error.contains("are damaged") && !state.exists(), "{error}");
+    assert!(import(&text).expect("an import").contains("and 1 failover report"));
+    world.instances[0].restart().expect("it starts");
+    let after = until_range(&world, &json!({ "fate": "missing", "records": 2 }));
+    assert_eq!(after["producers"]["orders"], before["ranges"][0]["producers"]);
+}
+
+#[test]
 #[ignore = "needs etcd"]
 fn a_fleet_has_one_report_that_outlasts_its_leader_and_that_any_instance_closes() {
     let Some(etcd) = etcd_or_skip("a_fleet_has_one_report_that_outlasts_its_leader") else { return };
@@ -159,6 +229,7 @@ fn a_fleet_has_one_report_that_outlasts_its_leader_and_that_any_instance_closes(
     until_mentioned(&world, "status", true);
     world.spawn(&state(std::slice::from_ref(&etcd), host(2), "on_state_loss: fence"));
     until_mentioned(&world, "status", true);
+    assert!(world.with_file("state export").expect("a state").contains("=billing"));
     until(|| world.command("failover reports close 1"));
     let closed =
         world.instances[1].until(|status| status["virtual_clusters"][0]["failover_reports"].is_null());

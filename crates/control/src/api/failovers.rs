@@ -177,13 +177,22 @@ async fn find(api: &Api, path: Named) -> Result<(u64, Arc<Facts>), Refusal> {
     })
 }
 
-/// RFC 4180.
+/// RFC 4180. Only the first line of a topic has all its producers.
 fn csv(report: &Report) -> String {
-    let lines = [COLUMNS.to_owned()].into_iter().chain(report.ranges.iter().map(csv_line));
-    lines.map(|line| line + "\r\n").collect()
+    let mut text = format!("{COLUMNS}\r\n");
+    for rows in report.ranges.chunk_by(|row, next| row.topic == next.topic) {
+        for (index, row) in rows.iter().enumerate() {
+            let all = report.producers.get(&row.topic).unwrap_or(&row.producers);
+            let named = if index == 0 { all } else { &row.producers };
+            text += &(csv_line(row, named, all.len() - named.len()) + "\r\n");
+        }
+    }
+    text
 }
 
-fn csv_line(row: &Row) -> String {
+/// `more`: the number of further producers.
+fn csv_line(row: &Row, producers: &[Producer], more: usize) -> String {
+    let more = (more > 0).then(|| format!("and {more} more in the topic's first line"));
     let number = |value: Option<i64>| value.map(|value| value.to_string()).unwrap_or_default();
     let time = |ms: Option<i64>| ms.and_then(|ms| ms.try_into().ok()).map(date::utc).unwrap_or_default();
     let producer = |Producer { client_id, principal, address }: &Producer| match principal {
@@ -204,7 +213,7 @@ fn csv_line(row: &Row) -> String {
         row.exact_times.to_string(),
         number(row.delivered_at),
         Vec::from_iter(row.producer_ids.iter().map(ToString::to_string)).join(" "),
-        cell(&Vec::from_iter(row.producers.iter().map(producer)).join("; ")),
+        cell(&Vec::from_iter(producers.iter().map(producer).chain(more)).join("; ")),
     ]
     .join(",")
 }

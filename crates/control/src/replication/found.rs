@@ -1,13 +1,14 @@
-//! Notes what a delivery reads on a returning cluster, for the report of its failover.
+//! Notes what the copy finds on a returning cluster, for the report of its failover.
 
 use super::{link::Link, partition::Order};
-use crate::state::reports::facts::{Found, Records};
+use crate::state::reports::facts::{Found, Records, Remains};
 use pointsman_core::{
     TopicPartition,
     limits::REPORT_BACKLOG,
     log::{
-        Span,
+        Span, Stage,
         copy::{FetchedBatch, Owed, Run, is_filler},
+        standby::Facts,
     },
 };
 use std::ops::Range;
@@ -56,10 +57,8 @@ impl Read {
                 ..self.records(place, place.real..place.offset(owed.end()), |_| true)
             },
         };
-        let left_ms = link.view().left_ms.iter().find(|(id, _)| *id == link.target.id).map(|(_, ms)| *ms);
-        let found =
-            Found { partition: partition.clone(), left_ms, is_discarded: !discarded.is_empty(), records };
-        link.around.found.send_modify(|all| all.extend((all.len() < REPORT_BACKLOG).then_some(found)));
+        let remains = if discarded.is_empty() { Remains::Late(records) } else { Remains::Discarded(records) };
+        note(link, partition, remains, REPORT_BACKLOG);
     }
 
     fn records(&self, place: &Span, offsets: Range<i64>, counts: impl Fn(i64) -> bool) -> Records {
@@ -70,4 +69,22 @@ impl Read {
         }
         records
     }
+}
+
+/// Notes a standby that has come back without its records. Once the copy has filled it again, nothing shows that.
+pub(super) fn note_short_log(link: &Link, partition: &TopicPartition, facts: &Facts) {
+    let Some(places) = facts.log.places(facts.standby) else { return };
+    if let Stage::Late(from) | Stage::Void(from) = places.stage()
+        && (facts.target.end == 0 || facts.target.end < places.offset(from))
+    {
+        // Partitions that were always empty must leave room for deliveries.
+        note(link, partition, Remains::Short(facts.target.end), REPORT_BACKLOG / 2);
+    }
+}
+
+/// It is dropped if `most` notes are waiting.
+fn note(link: &Link, partition: &TopicPartition, remains: Remains, most: usize) {
+    let left_ms = link.view().left_ms.iter().find(|(id, _)| *id == link.target.id).map(|(_, ms)| *ms);
+    let found = Found { partition: partition.clone(), left_ms, remains };
+    link.around.found.send_modify(|all| all.extend((all.len() < most).then_some(found)));
 }

@@ -35,6 +35,7 @@ pub use file::FileStore;
 use format::{Content, NEWEST};
 pub use open::{open, reader};
 pub use place::{Forgotten, Unwritable, place};
+pub use reports::export::{Export, ExportedReports};
 pub use writer::{Ticket, Writer};
 
 use crate::state::chain_id::ChainId;

@@ -13,7 +13,7 @@ use serde_json::{json, value::RawValue};
 use std::{collections::BTreeMap, io, sync::Arc};
 
 /// The text before the state. The checksum covers the bytes between it and the last brace.
-const BODY: &str = "\"state\":";
+pub(super) const BODY: &str = "\"state\":";
 
 /// By virtual cluster.
 pub(super) type Routings = BTreeMap<Arc<str>, Arc<StoredRouting>>;

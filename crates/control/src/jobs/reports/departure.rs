@@ -80,6 +80,7 @@ impl<'a> Departure<'a> {
             at_ms: self.leaving.at_ms,
             from: self.from.into(),
             to: self.to.into(),
+            cluster_id: left.and_then(|left| left.cluster.topology.load().cluster_id.clone()),
             reason: printable(&self.leaving.reason).chars().take(REASON).collect(),
             pause_ms: self.recorded_pause().max(witnessed.and_then(|of| self.seen_pause(history, of))),
             producers: witnessed.map(producers).unwrap_or_default(),

@@ -83,19 +83,22 @@ fn gap(kind: Kind, span: &Span, known: i64, limit: i64) -> Gap {
 /// The gaps of a report that have ended since.
 pub(super) fn endings(view: &View, facts: &Facts) -> BTreeMap<GapKey, Ending> {
     let left = view.sides.iter().find(|side| side.cluster.name == facts.from);
-    let ending = |gap: &Gap| left.map_or(Some(Ending::Gone), |left| ending(view, left, gap));
+    let ending = |gap: &Gap| left.map_or(Some(Ending::Gone), |left| ending(view, left, facts, gap));
     let open = facts.gaps.iter().filter(|gap| gap.ending.is_none());
     open.filter_map(|gap| Some((gap.key(), ending(gap)?))).collect()
 }
 
-fn ending(view: &View, left: &Side, gap: &Gap) -> Option<Ending> {
+fn ending(view: &View, left: &Side, facts: &Facts, gap: &Gap) -> Option<Ending> {
     let tail = view.logs.get(&gap.topic, gap.partition).and_then(|log| log.places(left.id)?.diverged());
     let has_tail = gap.kind != Kind::Uncopied && tail.is_some_and(|first| first <= gap.first);
     if has_tail || !view.up.contains(&left.id) {
         return None;
     }
-    let present = left.cluster.topology.load().topics.get(&gap.topic).map(|of| of.id.to_string());
-    if present.is_none() || (gap.topic_id.is_some() && gap.topic_id != present) {
+    let topology = left.cluster.topology.load();
+    let present = topology.topics.get(&gap.topic).map(|of| of.id.to_string());
+    let ids = facts.cluster_id.as_ref().zip(topology.cluster_id.as_ref());
+    let is_replaced = ids.is_some_and(|(former, present)| former != present);
+    if is_replaced || present.is_none() || (gap.topic_id.is_some() && gap.topic_id != present) {
         Some(Ending::Gone)
     } else if view.clusters.home == left.id {
         Some(Ending::Resumed)
@@ -103,6 +106,34 @@ fn ending(view: &View, left: &Side, gap: &Gap) -> Option<Ending> {
         // Before it is live, its list of topics can be older than its outage.
         (gap.kind != Kind::Uncopied || view.clusters.is_live(left.id)).then_some(Ending::Rejoined)
     }
+}
+
+/// Where the logs of these gaps ended when their cluster came back, as far as the spans say so. The copy finds that out for a standby's tail.
+pub(super) fn ends_at_return(
+    view: &View,
+    facts: &Facts,
+    endings: &BTreeMap<GapKey, Ending>,
+) -> BTreeMap<GapKey, i64> {
+    let left = view.sides.iter().find(|side| side.cluster.name == facts.from);
+    let end = |gap: &Gap| {
+        let (cluster, log) = (left?.id, view.logs.get(&gap.topic, gap.partition)?);
+        match (gap.kind, endings.get(&gap.key())?) {
+            (_, Ending::Gone) => None,
+            (Kind::Uncopied, _) => end_at_return(log, cluster, gap.first),
+            // The open span can begin with the tail, so only an earlier start proves a loss.
+            (_, Ending::Resumed) => Some(log.open().real).filter(|end| *end < gap.cluster_first),
+            (_, Ending::Rejoined) => None,
+        }
+    };
+    facts.gaps.iter().filter_map(|gap| Some((gap.key(), end(gap)?))).collect()
+}
+
+/// A cluster that is taken in again gets a span with a new [`Span::since`] at the end of its log. Spans of late records can stand before it,
+/// with the `since` of an earlier return. `first`: the first number of the gap.
+fn end_at_return(log: &Log, cluster: ClusterId, first: i64) -> Option<i64> {
+    let mut own = log.spans().iter().filter(|span| span.cluster == cluster);
+    let newest = own.clone().map(|span| span.since).max().filter(|since| *since > 0)?;
+    own.find(|span| span.since == newest).filter(|span| span.first > first).map(|span| span.real)
 }
 
 /// Reads the timestamp of the last record before each gap from the active cluster. It adds to `times`, because its caller may not wait for all.
@@ -125,7 +156,7 @@ pub(super) async fn read_times(view: &View, facts: &Facts, times: &mut BTreeMap<
 }
 
 pub(super) fn lacks_time(gap: &Gap) -> bool {
-    gap.kind == Kind::Tail && gap.after_ms.is_none() && matches!(gap.ending, None | Some(Ending::Gone))
+    gap.kind == Kind::Tail && gap.after_ms.is_none() && matches!(gap.outcome(), None | Some(Ending::Gone))
 }
 
 /// That of the last record up to an offset, if its batch has one.
@@ -141,4 +172,37 @@ async fn timestamp(brokers: &mut Brokers, gap: &Gap, offset: i64) -> Result<Opti
         })?;
     }
     Ok(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::log::{BrokerOffset, Returned, Switch};
+
+    const A: ClusterId = ClusterId(0);
+    const B: ClusterId = ClusterId(1);
+
+    /// A fails at the end `known`, and takes over again with the end `end`.
+    fn away_and_back(log: &Log, (known, end): (i64, i64), generation: u64) -> Log {
+        let (known, none) = (BrokerOffset(known), BrokerOffset(0));
+        let log = log.switched(&Switch {
+            to: B,
+            end: known,
+            first: log.with_room(known),
+            rest: vec![log.rest(B, 0)],
+        });
+        let rest = log.late(A, &Returned { end, passed: None, kept: Some(end) }, generation);
+        log.switched(&Switch { to: A, end: none, first: log.behind(none), rest })
+    }
+
+    #[test]
+    fn only_the_last_return_says_what_a_cluster_has_kept() {
+        let once = away_and_back(&Log::new(A), (5, 7), 3);
+        let first = once.open().first;
+
+        let ends = [0, 8, 12].map(|end| end_at_return(&away_and_back(&once, (10, end), 6), A, first));
+
+        assert_eq!(ends, [Some(0), Some(8), Some(12)]);
+        assert_eq!([0, first].map(|first| end_at_return(&once, A, first)), [Some(7), None]);
+    }
 }

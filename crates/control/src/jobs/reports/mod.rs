@@ -13,7 +13,7 @@ use crate::{
     replication::View,
     state::{
         chain_id::ChainId,
-        reports::facts::{All, Change, Facts},
+        reports::facts::{All, Change, Facts, Remains},
     },
 };
 use departure::{Departure, Source};
@@ -95,8 +95,12 @@ impl Keeper {
         }));
         let view_of = |chain: &str| led.iter().find(|(name, _)| *name == chain).map(|(_, view)| *view);
         for (id, facts) in &known {
-            let endings = view_of(&facts.chain).map(|view| gaps::endings(view, facts)).unwrap_or_default();
-            changes.extend((!endings.is_empty()).then_some(Change::Ended(*id, endings)));
+            let Some(view) = view_of(&facts.chain) else { continue };
+            let endings = gaps::endings(view, facts);
+            if !endings.is_empty() {
+                changes.push(Change::Returned(*id, gaps::ends_at_return(view, facts, &endings)));
+                changes.push(Change::Ended(*id, endings));
+            }
         }
         self.store(changes).await;
 
@@ -120,7 +124,10 @@ impl Keeper {
         let mut changes = Vec::new();
         for departure in Departure::all(&history.switches) {
             let (generation, at_ms) = (departure.arriving.generation, departure.leaving.at_ms);
-            let has_discards = history.found.iter().any(|of| of.is_discarded && of.left_ms == Some(at_ms));
+            let has_discards = history
+                .found
+                .iter()
+                .any(|of| matches!(of.remains, Remains::Discarded(_)) && of.left_ms == Some(at_ms));
             let source = if has_discards && !known.values().any(|of| of.is_of(history.id.name(), at_ms)) {
                 Source::Discards
             } else if Some(generation) <= searched {
@@ -132,7 +139,8 @@ impl Keeper {
                 Source::History
             };
             let facts = departure.facts((history, view), metrics.map(|(_, of)| &**of), source, now);
-            changes.extend(facts.map(|facts| Change::Seen(facts.into())));
+            let change = if source == Source::Witness { Change::Seen } else { Change::Recalled };
+            changes.extend(facts.map(|facts| change(facts.into())));
         }
         changes
     }

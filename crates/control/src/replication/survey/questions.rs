@@ -89,6 +89,7 @@ impl Subject {
             memory: known.memory,
             answers: Answers::default(),
         };
+        crate::replication::found::note_short_log(link, key, &facts);
         Ok(Self { key: key.clone(), facts, ids, before })
     }
 }

@@ -27,6 +27,8 @@ pub(crate) struct Facts {
     pub(crate) at_ms: u64,
     pub(crate) from: Arc<str>,
     pub(crate) to: Arc<str>,
+    /// The cluster id of `from`, which tells it from a replacement without topic ids.
+    pub(crate) cluster_id: Option<Arc<str>>,
     pub(crate) reason: String,
     pub(crate) pause_ms: Option<u64>,
     pub(crate) gaps: Vec<Gap>,
@@ -57,6 +59,9 @@ pub(crate) struct Gap {
     pub(crate) late: Option<Records>,
     pub(crate) discarded: Option<Records>,
     pub(crate) ending: Option<Ending>,
+    /// The cluster has come back with a log that ends here. It is below `known_end`, and can be below `first`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) kept_end: Option<i64>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -119,14 +124,22 @@ pub(crate) struct Closed {
     pub(crate) reason: Option<Arc<str>>,
 }
 
-/// What one pass of a delivery has found on a standby.
+/// What the copy has found on a standby that has not rejoined yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Found {
     pub(crate) partition: TopicPartition,
     /// When clients last left that standby.
     pub(crate) left_ms: Option<u64>,
-    pub(crate) is_discarded: bool,
-    pub(crate) records: Records,
+    pub(crate) remains: Remains,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Remains {
+    /// Of one pass of a delivery.
+    Late(Records),
+    Discarded(Records),
+    /// Its log is empty, or lacks records that were copied from it. It ends at this offset of the cluster.
+    Short(i64),
 }
 
 /// Names a gap of a report.
@@ -137,8 +150,14 @@ pub(crate) type GapKey = (Arc<str>, i32, Kind, i64);
 pub(crate) enum Change {
     /// What one instance knows of a failover.
     Seen(Box<Facts>),
+    /// What an instance has worked out after its start. That is less exact, so it counts only if there is no report.
+    Recalled(Box<Facts>),
+    /// A report of another store, with its number there. It replaces that of the same failover.
+    Imported(u64, Arc<Facts>),
     /// Of the chain with this name.
     Found(Arc<str>, Found),
+    /// Where the logs ended when the cluster came back, in its own offsets.
+    Returned(u64, BTreeMap<GapKey, i64>),
     Ended(u64, BTreeMap<GapKey, Ending>),
     /// See [`Gap::after_ms`].
     Dated(u64, BTreeMap<GapKey, i64>),
@@ -150,12 +169,30 @@ impl Change {
     pub(super) fn apply(&self, all: &mut All, next: u64) {
         match self {
             Self::Seen(seen) => {
-                let known = all.iter().find(|(_, known)| known.is_of(&seen.chain, seen.at_ms));
-                let newest = all.keys().next_back();
-                let id = known.map_or(next.max(newest.map_or(1, |id| id.saturating_add(1))), |(id, _)| *id);
+                let id = number_of(all, seen, next);
                 Arc::make_mut(all.entry(id).or_insert_with(|| Facts::clone(seen).into())).merge(seen);
             }
-            Self::Found(chain, found) => add_found(all, chain, found),
+            Self::Recalled(facts) => {
+                let id = number_of(all, facts, next);
+                all.entry(id).or_insert_with(|| Facts::clone(facts).into());
+            }
+            Self::Imported(id, facts) => {
+                let id = number_of(all, facts, next.max(*id));
+                all.insert(id, facts.clone());
+            }
+            Self::Found(chain, found) => match &found.remains {
+                Remains::Late(records) | Remains::Discarded(records) => {
+                    add_records(all, chain, found, records)
+                }
+                Remains::Short(end) => add_short_log(all, chain, found, *end),
+            },
+            Self::Returned(id, ends) => {
+                for gap in gaps_of(all, *id) {
+                    if let Some(end) = ends.get(&gap.key()) {
+                        gap.note_return(*end);
+                    }
+                }
+            }
             Self::Ended(id, endings) => {
                 for gap in gaps_of(all, *id) {
                     gap.ending = gap.ending.or(endings.get(&gap.key()).copied());
@@ -175,17 +212,34 @@ impl Change {
     }
 }
 
+/// That of the report of this failover, or else a new one from `next` on.
+fn number_of(all: &All, facts: &Facts, next: u64) -> u64 {
+    let known = all.iter().find(|(_, known)| known.is_of(&facts.chain, facts.at_ms));
+    let free = all.keys().next_back().map_or(1, |id| id.saturating_add(1));
+    known.map_or(next.max(free), |(id, _)| *id)
+}
+
+fn add_short_log(all: &mut All, chain: &str, Found { partition, left_ms, .. }: &Found, end: i64) {
+    let own = all.values_mut().filter(|facts| left_ms.is_some_and(|ms| facts.is_of(chain, ms)));
+    for gap in own.flat_map(|facts| &mut Arc::make_mut(facts).gaps) {
+        if (&gap.topic, gap.partition) == (&partition.0, partition.1) {
+            gap.note_return(end);
+        }
+    }
+}
+
 fn gaps_of(all: &mut All, id: u64) -> impl Iterator<Item = &mut Gap> {
     all.get_mut(&id).into_iter().flat_map(|facts| &mut Arc::make_mut(facts).gaps)
 }
 
 /// Any standby can have late records of a gap. Discarded ones share their offsets with others, so only their cluster tells their failover.
-fn add_found(all: &mut All, chain: &str, found: &Found) {
-    let Found { partition: (topic, partition), left_ms, is_discarded, records } = found;
+fn add_records(all: &mut All, chain: &str, found: &Found, records: &Records) {
+    let Found { partition: (topic, partition), left_ms, remains } = found;
+    let is_discarded = matches!(remains, Remains::Discarded(_));
     let is_meant = |gap: &Gap| {
         let has_offsets = gap.kind == Kind::Tail && (gap.first..gap.limit).contains(&records.first);
         (&gap.topic, gap.partition) == (topic, *partition)
-            && if *is_discarded { gap.kind != Kind::Uncopied } else { has_offsets }
+            && if is_discarded { gap.kind != Kind::Uncopied } else { has_offsets }
     };
     let is_of_cluster = |facts: &Facts| left_ms.is_some_and(|ms| facts.is_of(chain, ms));
     let has_gap = |facts: &Facts| !is_discarded && *facts.chain == *chain && facts.gaps.iter().any(is_meant);
@@ -196,7 +250,7 @@ fn add_found(all: &mut All, chain: &str, found: &Found) {
         facts.gaps.push(Gap {
             topic: topic.clone(),
             partition: *partition,
-            kind: if *is_discarded { Kind::Unacknowledged } else { Kind::Tail },
+            kind: if is_discarded { Kind::Unacknowledged } else { Kind::Tail },
             first: records.first,
             cluster_first: records.cluster_first,
             known_end: records.end,
@@ -207,7 +261,7 @@ fn add_found(all: &mut All, chain: &str, found: &Found) {
         facts.gaps.len() - 1
     });
     let gap = &mut facts.gaps[place];
-    let known = if *is_discarded { &mut gap.discarded } else { &mut gap.late };
+    let known = if is_discarded { &mut gap.discarded } else { &mut gap.late };
     known.get_or_insert_with(|| records.clone()).extend(records);
     if facts.gaps.len() > REPORT_GAPS {
         facts.shorten();
@@ -233,14 +287,13 @@ impl Facts {
         self.pause_ms = self.pause_ms.max(other.pause_ms);
         self.gaps_total = self.gaps_total.max(other.gaps_total);
         self.known_total = self.known_total.max(other.known_total);
-        let mut gaps = BTreeMap::from_iter(self.gaps.drain(..).map(|gap| (gap.key(), gap)));
+        self.cluster_id = self.cluster_id.take().or_else(|| other.cluster_id.clone());
         for seen in &other.gaps {
-            let gap = gaps.entry(seen.key()).or_insert_with(|| seen.clone());
-            gap.known_end = gap.known_end.max(seen.known_end);
-            gap.limit = gap.limit.max(gap.known_end);
-            gap.topic_id = gap.topic_id.take().or_else(|| seen.topic_id.clone());
+            match self.gaps.iter_mut().find(|gap| gap.is_same(seen)) {
+                Some(gap) => gap.merge(seen),
+                None => self.gaps.push(seen.clone()),
+            }
         }
-        self.gaps = gaps.into_values().collect();
         self.producers.extend_from_slice(&other.producers);
         self.shorten();
     }
@@ -268,6 +321,37 @@ impl Facts {
 impl Gap {
     pub(crate) fn key(&self) -> GapKey {
         (self.topic.clone(), self.partition, self.kind, self.first)
+    }
+
+    /// An uncopied gap begins where its log does, and instances have polled that at different times.
+    fn is_same(&self, other: &Self) -> bool {
+        let overlaps = self.first < other.limit && other.first < self.limit;
+        (self.partition, self.kind, &self.topic) == (other.partition, other.kind, &other.topic)
+            && (self.first == other.first || (self.kind == Kind::Uncopied && overlaps))
+    }
+
+    fn merge(&mut self, other: &Self) {
+        if other.first > self.first {
+            (self.first, self.cluster_first) = (other.first, other.cluster_first);
+        }
+        self.known_end = self.known_end.max(other.known_end);
+        self.limit = self.limit.max(self.known_end);
+        self.topic_id = self.topic_id.take().or_else(|| other.topic_id.clone());
+    }
+
+    /// `end`: where the cluster's log ended at its return, in its own offsets. After the gap has ended, a copy may have changed that log.
+    fn note_return(&mut self, end: i64) {
+        let kept = self.first.saturating_add(end.saturating_sub(self.cluster_first));
+        if self.ending.is_none() && kept < self.kept_end.unwrap_or(self.known_end) {
+            self.kept_end = Some(kept);
+        }
+    }
+
+    /// Its ending. A cluster that has come back without some of its known records counts as gone, whatever its ids are.
+    pub(crate) fn outcome(&self) -> Option<Ending> {
+        let delivered = self.late.as_ref().map_or(i64::MIN, |late| late.end);
+        let is_short = self.kept_end.is_some_and(|kept| kept.max(delivered) < self.known_end);
+        self.ending.map(|ending| if is_short { Ending::Gone } else { ending })
     }
 
     /// The number of offsets that the failed cluster is known to have had.

@@ -3,6 +3,7 @@
 //! They lie beside the state: in the directory `STATE.reports`, or under keys of their own in etcd. So no failover waits for one, and a release
 //! that does not know them never reads them. Readers ignore unknown fields.
 
+pub(super) mod export;
 pub(crate) mod facts;
 mod medium;
 pub(crate) mod rows;

@@ -4,7 +4,10 @@ use super::facts::{Closed, Ending, Facts, Gap, Kind, Producer, Records};
 use pointsman_core::observe::status::ReportSummary;
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+
+/// Producers that each range repeats. With all of them an answer would grow with partitions times producers.
+const RANGE_PRODUCERS: usize = 3;
 
 /// A report without its ranges.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -30,6 +33,9 @@ pub(crate) struct Report {
     pub(crate) head: Head,
     /// By topic and partition. A partition without a range lacks nothing, unless some are omitted.
     pub(crate) ranges: Vec<Row>,
+    /// By topic of those ranges: the clients that had written to it, and were connected at the failover. Those of an instance that was
+    /// lost are not known.
+    pub(crate) producers: BTreeMap<Arc<str>, Vec<Producer>>,
     /// Partitions for which the report has no room. Those with the fewest known records are left out.
     omitted_partitions: u64,
 }
@@ -60,7 +66,7 @@ pub(crate) struct Row {
     pub(crate) delivered_at: Option<i64>,
     /// Up to 5 producer ids of records that were read, as that cluster has them.
     pub(crate) producer_ids: Vec<i64>,
-    /// Clients that had written to the topic, and were connected at the failover. Those of an instance that was lost are not known.
+    /// Up to 3 producers of the topic. `producers` of the report has all.
     pub(crate) producers: Vec<Producer>,
 }
 
@@ -96,9 +102,9 @@ impl Facts {
         }
         // Omitted gaps share the fate of the others.
         let has =
-            |ending| self.gaps.iter().any(|gap| gap.kind != Kind::Unacknowledged && gap.ending == ending);
+            |ending| self.gaps.iter().any(|gap| gap.kind != Kind::Unacknowledged && gap.outcome() == ending);
         let fates = [(None, Fate::Missing), (Some(Ending::Gone), Fate::Lost)];
-        if let Some((_, fate)) = fates.into_iter().find(|(ending, _)| has(*ending)) {
+        if let Some((_, fate)) = fates.into_iter().find(|(ending, _)| self.omitted() > 0 && has(*ending)) {
             let listed = self.gaps.iter().map(Gap::known).fold(0, u64::saturating_add);
             count(&mut sums, fate, self.known_total.saturating_sub(listed));
             sums.uncertain_partitions += self.omitted();
@@ -119,12 +125,16 @@ impl Facts {
     }
 
     pub(crate) fn report(&self, id: u64) -> Report {
-        let with_producers = |row: Row| {
-            let own = self.producers.iter().filter(|(topic, _)| *topic == row.topic);
-            Row { producers: own.map(|(_, producer)| producer.clone()).collect(), ..row }
-        };
-        let ranges = self.gaps.iter().flat_map(|gap| gap.rows(self.at_ms)).map(with_producers).collect();
-        Report { head: self.head(id), ranges, omitted_partitions: self.omitted() }
+        let mut ranges = Vec::from_iter(self.gaps.iter().flat_map(|gap| gap.rows(self.at_ms)));
+        let mut producers = BTreeMap::<Arc<str>, Vec<Producer>>::new();
+        for row in &mut ranges {
+            let all = producers.entry(row.topic.clone()).or_insert_with(|| {
+                let own = self.producers.iter().filter(|(topic, _)| *topic == row.topic);
+                own.map(|(_, producer)| producer.clone()).collect()
+            });
+            row.producers = all.iter().take(RANGE_PRODUCERS).cloned().collect();
+        }
+        Report { head: self.head(id), ranges, producers, omitted_partitions: self.omitted() }
     }
 
     fn omitted(&self) -> u64 {
@@ -156,7 +166,9 @@ impl Gap {
             let read = self.late.as_ref().map_or(self.first..self.first, |late| late.first..late.end);
             let expired = self.first..read.start.min(self.known_end);
             rows.extend((!expired.is_empty()).then(|| self.unread(Fate::Lost, expired, false, at_ms)));
-            let rest = read.end..self.known_end.max(read.end);
+            let kept =
+                self.kept_end.filter(|_| self.kind == Kind::Uncopied).unwrap_or(read.end).max(read.end);
+            let rest = kept..self.known_end.max(kept);
             let is_open_ended = is_open_ended && rest.end < self.limit;
             rows.extend(
                 (!rest.is_empty() || is_open_ended).then(|| self.unread(fate, rest, is_open_ended, at_ms)),
@@ -168,7 +180,7 @@ impl Gap {
 
     /// The fate of the known offsets that no delivery has read, and whether unknown ones may follow. `None`: nobody lacks them.
     fn fate_of_unread(&self) -> Option<(Fate, bool)> {
-        match (self.kind, self.ending) {
+        match (self.kind, self.outcome()) {
             (Kind::Unacknowledged, None | Some(Ending::Gone)) if self.discarded.is_none() => {
                 Some((Fate::Unacknowledged, false))
             }

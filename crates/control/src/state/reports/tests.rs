@@ -1,12 +1,12 @@
 //! Tests of the reports of failovers.
 
 use super::{
-    facts::{Ending, Facts, Found, Gap, Kind, Records},
+    facts::{Ending, Facts, Found, Gap, Kind, Producer, Records, Remains},
     rows::Fate,
     *,
 };
 use crate::state::paths::beside;
-use pointsman_core::limits::{REPORT_GAPS, REPORTS};
+use pointsman_core::limits::{REPORT_GAPS, REPORT_PRODUCERS, REPORTS};
 use pointsman_testkit::process::run_dir;
 
 fn gap(partition: i32, known_end: i64) -> Gap {
@@ -19,8 +19,17 @@ fn seen(at_ms: u64, gaps: Vec<Gap>) -> Change {
 
 fn late(first: i64, end: i64) -> Change {
     let records = Records { first, end, count: end.abs_diff(first), ..Records::default() };
-    let found = Found { partition: ("orders".into(), 0), left_ms: None, is_discarded: false, records };
+    let found = Found { partition: ("orders".into(), 0), left_ms: None, remains: Remains::Late(records) };
     Change::Found("main".into(), found)
+}
+
+fn short(end: i64) -> Change {
+    let found = Found { partition: ("orders".into(), 0), left_ms: Some(7), remains: Remains::Short(end) };
+    Change::Found("main".into(), found)
+}
+
+fn uncopied(first: i64) -> Gap {
+    Gap { kind: Kind::Uncopied, first, cluster_first: first, ..gap(0, 20) }
 }
 
 fn ended(ending: Ending) -> Change {
@@ -43,6 +52,11 @@ fn each_known_offset_gets_one_fate_and_only_an_unread_log_is_open_ended() {
         (vec![seen(7, vec![gap(0, 25)]), seen(7, vec![gap(0, 12)])], vec![(Missing, 10, 15, true)]),
         (vec![ended(Gone), ended(Rejoined)], vec![(Lost, 10, 10, true)]),
         (vec![ended(Rejoined)], vec![(Unconfirmed, 10, 10, false)]),
+        (vec![short(0)], vec![(Missing, 10, 10, true)]),
+        (vec![short(0), ended(Rejoined)], vec![(Lost, 10, 10, true)]),
+        (vec![short(0), ended(Resumed)], vec![(Lost, 10, 10, true)]),
+        (vec![short(0), late(10, 20), ended(Rejoined)], vec![(Late, 10, 10, false)]),
+        (vec![ended(Rejoined), short(0)], vec![(Unconfirmed, 10, 10, false)]),
         (vec![ended(Resumed)], vec![(Late, 10, 10, false)]),
         (vec![ended(Rejoined), late(10, 15), late(15, 22), late(10, 15)], vec![(Late, 10, 12, false)]),
         (vec![late(10, 14), ended(Gone)], vec![(Late, 10, 4, false), (Lost, 14, 6, true)]),
@@ -71,6 +85,55 @@ fn a_gap_without_known_records_needs_attention_until_its_cluster_has_rejoined() 
     assert_eq!(endings.map(|ending| needs_attention(Kind::Tail, 10, ending)), [true, true, false]);
     assert_eq!(endings.map(|ending| needs_attention(Kind::Uncopied, 20, ending)), [true, true, false]);
     assert_eq!(endings.map(|ending| needs_attention(Kind::Unacknowledged, 20, ending)), [false; 3]);
+}
+
+#[test]
+fn an_uncopied_log_counts_once_from_its_latest_start_and_loses_only_what_does_not_return() {
+    let recalled = Facts { chain: "main".into(), at_ms: 7, gaps: vec![gap(1, 30)], ..Facts::default() };
+    let mut changes = Vec::from([0, 12, 5].map(|start| seen(7, vec![uncopied(start)])));
+    changes.push(Change::Recalled(recalled.into()));
+    assert_eq!(applied(changes.clone())[&1].summary(1).missing_records, 8);
+
+    let lost = [0, 17, 20].map(|end| {
+        let key = uncopied(12).key();
+        let back = [
+            Change::Returned(1, [(key.clone(), end)].into()),
+            Change::Ended(1, [(key, Ending::Rejoined)].into()),
+        ];
+        applied([&changes[..], &back[..]].concat())[&1].summary(1).lost_records
+    });
+
+    assert_eq!(lost, [8, 3, 0]);
+}
+
+#[test]
+fn an_answer_has_all_producers_but_does_not_repeat_them_for_each_partition() {
+    let producer = |index| Producer {
+        client_id: format!("p{index}").into(),
+        principal: None,
+        address: [127, 0, 0, 1].into(),
+    };
+    let facts = Facts {
+        gaps: (0..).take(REPORT_GAPS).map(|index| gap(index, 20)).collect(),
+        producers: (0..REPORT_PRODUCERS).map(|index| ("orders".into(), producer(index))).collect(),
+        ..Facts::default()
+    };
+
+    let report = facts.report(1);
+
+    assert_eq!((report.ranges.len(), report.producers["orders"].len()), (REPORT_GAPS, REPORT_PRODUCERS));
+    assert!(serde_json::to_string(&report).unwrap().len() < 1 << 20);
+}
+
+#[test]
+fn an_imported_report_keeps_its_number_unless_that_may_be_taken() {
+    let imported =
+        |id, at_ms| Change::Imported(id, Facts { chain: "main".into(), at_ms, ..Facts::default() }.into());
+
+    let all = applied(vec![seen(7, vec![gap(0, 20)]), imported(1, 8), imported(3, 7), imported(5, 9)]);
+
+    let all = all.iter().map(|(id, facts)| (*id, facts.at_ms, facts.gaps.len()));
+    assert_eq!(Vec::from_iter(all), [(1, 7, 0), (2, 8, 0), (5, 9, 0)]);
 }
 
 #[test]
