@@ -2,7 +2,7 @@
 
 use super::{Acls, Client, Denials, Entry, Rights, rights::Index};
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     fmt,
     net::IpAddr,
     sync::{
@@ -34,11 +34,14 @@ type Known = HashMap<(Box<str>, IpAddr), Weak<Rights>>;
 struct Newest {
     acls: Arc<Acls>,
     common: Arc<Index>,
+    /// The super users, and all principals of entries.
+    principals: HashSet<String>,
 }
 
 impl From<Acls> for Newest {
     fn from(acls: Acls) -> Self {
-        Self { common: acls.common().into(), acls: acls.into() }
+        let named = acls.entries.iter().map(|entry| &entry.principal).chain(&acls.super_users);
+        Self { principals: named.cloned().collect(), common: acls.common().into(), acls: acls.into() }
     }
 }
 
@@ -74,6 +77,11 @@ impl AclsCell {
     /// The newest rules.
     pub fn load(&self) -> Arc<Acls> {
         lock(&self.newest).acls.clone()
+    }
+
+    /// Whether a principal is a super user, or has an entry of its own. Anybody can cause this question, so it scans nothing.
+    pub(crate) fn names(&self, principal: &str) -> bool {
+        lock(&self.newest).principals.contains(principal)
     }
 
     /// Grows with each change of the rules.

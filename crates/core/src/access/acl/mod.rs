@@ -49,11 +49,6 @@ impl Acls {
         self.rights_beside(&self.common().into(), principal, host)
     }
 
-    /// Whether a principal is a super user, or has an entry of its own.
-    pub(crate) fn names(&self, principal: &str) -> bool {
-        self.super_users.contains(principal) || self.entries.iter().any(|entry| entry.principal == principal)
-    }
-
     /// The entries that apply to every user.
     fn common(&self) -> Index {
         Index::of(&self.entries, Entry::is_for_everybody, self.open)

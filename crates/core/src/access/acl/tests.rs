@@ -44,6 +44,19 @@ fn what_no_rule_allows_is_denied_and_a_denial_wins() {
 }
 
 #[test]
+fn the_known_principals_follow_the_stored_rules() {
+    let cell = AclsCell::new(["User:root".into()].into(), false, None);
+    let known = || ["User:root", "User:alice", "User:bob"].map(|name| cell.names(name));
+    assert_eq!(known(), [true, false, false]);
+
+    cell.store([entry(Allow, Read, Literal, "t")].into());
+    assert_eq!(known(), [true, true, false]);
+
+    cell.store([Entry { principal: "User:bob".into(), ..entry(Deny, Read, Literal, "t") }].into());
+    assert_eq!(known(), [true, false, true]);
+}
+
+#[test]
 fn who_may_change_may_see() {
     for operation in [Read, Write, Delete, Alter] {
         let rights = acls([entry(Allow, operation, Literal, "t")]).rights("User:alice", HOST);

@@ -21,7 +21,7 @@ impl Session {
     pub(super) fn note_claim(&mut self, user: &str) {
         let (realm, acls) = (&self.virtual_cluster.realm, &self.virtual_cluster.acls);
         let is_known = realm.as_ref().is_some_and(|realm| realm.load().users.0.contains_key(user))
-            || acls.as_ref().is_some_and(|acls| acls.load().names(&format!("{USER}{user}")));
+            || acls.as_ref().is_some_and(|acls| acls.names(&format!("{USER}{user}")));
         self.access.authentication.claim =
             Some(if is_known { Claim::Known(label(user.as_bytes())) } else { Claim::Unknown });
     }
