@@ -2,6 +2,7 @@
 
 use crate::{
     args::{FinishArgs, LeaveAction, LeaveArgs},
+    confirm::{self, is_confirmed},
     error::Error,
     http::Server,
     replication::{accepted, await_report},
@@ -17,11 +18,7 @@ use pointsman_control::{
 };
 use pointsman_core::{config::Config, log::SavedLogs};
 use serde_json::{Value, json};
-use std::{
-    io::{self, IsTerminal},
-    process::ExitCode,
-    sync::Arc,
-};
+use std::{process::ExitCode, sync::Arc};
 use tokio::runtime::Runtime;
 
 /// What to do about topics or groups in a state.
@@ -53,11 +50,8 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
         "/v1/virtual-clusters/{}/leave",
         encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?)
     );
-    if args.clean && !args.dry_run && !args.yes && io::stdin().is_terminal() {
-        eprintln!("{CLEAN_PLAN}");
-        if !is_confirmed("begin") {
-            return Err(Error::Failed("nothing was changed".into()));
-        }
+    if args.clean && !args.dry_run && !args.yes && confirm::is_attended() {
+        confirm::ask(CLEAN_PLAN, "begin")?;
     }
     let mut order = json!({
         "dry_run": args.dry_run, "clean": args.clean, "accept_loss": args.accept_loss, "topics": args.topic, "groups": args.group,
@@ -67,9 +61,9 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
         order["cancel"] = true.into();
     }
     let id = number(&accepted(server.post(&path, &order.to_string())?)?["id"]);
-    if args.clean && !args.dry_run && io::stderr().is_terminal() {
-        eprintln!(
-            "The copy goes on if you interrupt this command. `pointsman status` shows it, and `leave --cancel` ends it sooner."
+    if args.clean && !args.dry_run {
+        confirm::note(
+            "The copy goes on if you interrupt this command. `pointsman status` shows it, and `leave --cancel` ends it sooner.",
         );
     }
     let report = await_report(&server, &format!("{path}/{id}"), |report| {
@@ -258,11 +252,4 @@ fn check_destroyed(config: &Config, state: &State, names: &[String]) -> Result<(
         }
     }
     Ok(())
-}
-
-fn is_confirmed(action: &str) -> bool {
-    io::stdin().is_terminal() && {
-        eprint!("Type yes to {action}: ");
-        io::stdin().lines().next().is_some_and(|line| line.is_ok_and(|line| line.trim() == "yes"))
-    }
 }

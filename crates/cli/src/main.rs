@@ -6,6 +6,7 @@ mod admins;
 mod args;
 mod certs;
 mod check;
+mod confirm;
 mod convert;
 #[cfg(feature = "demo")]
 mod demo;

@@ -4,6 +4,7 @@ mod bar;
 
 use crate::{
     args::JobArgs,
+    confirm,
     error::Error,
     http::Server,
     status::{list, text},
@@ -23,6 +24,14 @@ pub(crate) fn run(args: &JobArgs, order: &Value) -> Result<String, Error> {
         let status = parsed(server.get_any(&path(&name))?)?;
         return Ok(if args.json { format!("{status}\n") } else { page(&status) });
     }
+    if order["action"] != "cancel" && order["dry_run"] != true {
+        if !args.yes && !args.json && confirm::is_attended() {
+            confirm::ask(&plan(&server, &name, order)?, "begin")?;
+        }
+        confirm::note(
+            "The job goes on if you interrupt this command. `pointsman status` shows it, and `migrate cancel` ends it.",
+        );
+    }
     let (mut shown, mut bar) = (BTreeSet::new(), (!args.json).then(Bar::new));
     let job = complete(&server, &name, order, |job| {
         let Some(bar) = &mut bar else { return };
@@ -39,6 +48,25 @@ pub(crate) fn run(args: &JobArgs, order: &Value) -> Result<String, Error> {
         true => Ok(outcome(&job) + "\n"),
         false => Err(Error::Failed(outcome(&job))),
     }
+}
+
+/// What an order will do, by its dry run. Fails if that does. An evacuation leaves refused topics behind, and moves the others.
+fn plan(server: &Server, virtual_cluster: &str, order: &Value) -> Result<String, Error> {
+    let mut dry_run = order.clone();
+    dry_run["dry_run"] = true.into();
+    let job = complete(server, virtual_cluster, &dry_run, |_| {})?;
+    let is_partial = order["action"] == "evacuate" && job["state"] == "refused" && job["topics_done"] != 0;
+    if job["state"] != "done" && !is_partial {
+        return Err(Error::Failed(outcome(&job)));
+    }
+    let effect = match text(&order["action"]) {
+        "retire" if order["force"] == true => {
+            "The records and commits on their former clusters are given up."
+        }
+        "retire" => "Their former clusters are not read any more.",
+        _ => "Producers wait for a moment. Clients that bypass Pointsman do not follow.",
+    };
+    Ok(progress(&job, false).concat() + effect)
 }
 
 /// Sends an order, and returns its job when that has ended.

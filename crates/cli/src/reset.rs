@@ -3,6 +3,7 @@
 
 use crate::{
     args::ResetArgs,
+    confirm,
     error::Error,
     http::Server,
     status::{list, text},
@@ -40,22 +41,19 @@ pub(crate) fn run(args: &ResetArgs) -> Result<ExitCode, Error> {
     }
     let virtual_cluster = encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?);
     let path = format!("/v1/virtual-clusters/{virtual_cluster}/{kind}/{}/reset", encoded(name));
-    let (status, answer) = match server.post(&path, &body.to_string()) {
-        Ok((status, answer)) => {
-            (status, serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "error": answer.trim() })))
-        }
-        Err(Error::NoAnswer(why)) => (504, json!({ "error": why })),
-        Err(error) => return Err(error),
-    };
-    if status != 200 {
-        let lost =
-            (status == 504 && !args.dry_run).then_some("offsets may have changed: check them with --dry-run");
-        let why: Vec<&str> =
-            [answer["error"].as_str(), answer["remedy"].as_str(), lost].into_iter().flatten().collect();
-        let kind =
-            if lost.is_some() || answer["code"] == "incomplete" { Error::Uncertain } else { Error::Failed };
-        return Err(kind(why.join("; ")));
+    if !args.dry_run && !args.yes && !args.json && confirm::is_attended() {
+        let mut dry_run = body.clone();
+        dry_run["dry_run"] = true.into();
+        let planned = post(&server, &path, &dry_run)?;
+        let plan = if args.client_id.is_some() { client_page(&planned) } else { page(&planned) };
+        confirm::ask(plan.trim_end(), "reset")?;
     }
+    if !args.dry_run {
+        confirm::note(
+            "Interrupting this command does not take the reset back. --dry-run shows where the consumers are.",
+        );
+    }
+    let answer = post(&server, &path, &body)?;
     if args.json {
         return crate::say(&format!("{answer}\n"));
     }
@@ -79,16 +77,42 @@ pub(crate) fn run(args: &ResetArgs) -> Result<ExitCode, Error> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the targets of a consumer without a group, and then where it was seen.
-fn follow_client(server: &Server, path: &str, report: &Value) -> Result<ExitCode, Error> {
-    let planned = list(&report["partitions"]);
+/// Returns the report of a reset or of its dry run.
+fn post(server: &Server, path: &str, body: &Value) -> Result<Value, Error> {
+    let (status, answer) = match server.post(path, &body.to_string()) {
+        Ok((status, answer)) => {
+            (status, serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "error": answer.trim() })))
+        }
+        Err(Error::NoAnswer(why)) => (504, json!({ "error": why })),
+        Err(error) => return Err(error),
+    };
+    if status != 200 {
+        let lost = (status == 504 && body["dry_run"] != true)
+            .then_some("offsets may have changed: check them with --dry-run");
+        let why: Vec<&str> =
+            [answer["error"].as_str(), answer["remedy"].as_str(), lost].into_iter().flatten().collect();
+        let kind =
+            if lost.is_some() || answer["code"] == "incomplete" { Error::Uncertain } else { Error::Failed };
+        return Err(kind(why.join("; ")));
+    }
+    Ok(answer)
+}
+
+/// The targets of a consumer without a group.
+fn client_page(report: &Value) -> String {
     let mut rows = vec![["partition", "target", "lag after"].map(str::to_owned)];
-    for moved in planned {
+    for moved in list(&report["partitions"]) {
         let lag = records(moved, "lag_after", ["target", "end"]);
         rows.push([partition(moved), cell(moved["target"].as_i64()), cell(lag)]);
     }
-    println!("{}", table(&rows));
-    println!("this needs a client id that no other consumer uses, and an auto.offset.reset other than none");
+    table(&rows)
+        + "\nthis needs a client id that no other consumer uses, and an auto.offset.reset other than none\n"
+}
+
+/// Prints the targets of a consumer without a group, and then where it was seen.
+fn follow_client(server: &Server, path: &str, report: &Value) -> Result<ExitCode, Error> {
+    let planned = list(&report["partitions"]);
+    print!("{}", client_page(report));
     if report["outcome"] == "dry_run" {
         println!("dry run: nothing has changed");
         return Ok(ExitCode::SUCCESS);

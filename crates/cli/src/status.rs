@@ -217,6 +217,7 @@ fn render_virtual(virtual_cluster: &Value, is_fleet: bool, now_ms: u64, table: &
         table.push(Line::new(format!("  ACLs are not up to date: {fault}"), Colour::Bad));
     }
     render_spans(&virtual_cluster["spans"], table);
+    render_migration(&virtual_cluster["migration"], table);
     for fault in list(&virtual_cluster["migration_copy_faults"]) {
         let words =
             format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));
@@ -231,6 +232,14 @@ fn render_virtual(virtual_cluster: &Value, is_fleet: bool, now_ms: u64, table: &
         let line = format!("  {} lacks features: {}", text(&lacking["cluster"]), missing.join(", "));
         table.push(Line::new(line, Colour::Plain));
     }
+}
+
+fn render_migration(job: &Value, table: &mut Table) {
+    let Some(action) = job["action"].as_str() else { return };
+    let (done, total) = (number(&job["topics_done"]), number(&job["topics_total"]));
+    let waits = job["reason"].as_str().map(|why| format!("; waiting: {why}")).unwrap_or_default();
+    let words = format!("  a migration is running ({action}): {done} of {total} topics{waits}");
+    table.push(Line::new(words, Colour::Warn));
 }
 
 /// A warning before the logs reach a limit on spans.

@@ -69,6 +69,9 @@ pub(crate) struct JobArgs {
     /// With `--copy`: a rate such as 5MB/s, or bytes per second [default: 10MiB/s]
     #[arg(long, value_parser = rate)]
     rate: Option<NonZeroU64>,
+    /// Do not ask first. It asks only at a terminal, and not with `--json`
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// Print the JSON of the admin API
     #[arg(long)]
     pub(crate) json: bool,

@@ -34,6 +34,9 @@ pub(crate) struct ResetArgs {
     /// Only show what would be read again or skipped
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Do not ask first. It asks only at a terminal, and not with `--json`
+    #[arg(long)]
+    pub(crate) yes: bool,
     /// A name for this reset. Repeating it then changes nothing
     #[arg(long, conflicts_with = "client_id")]
     pub(crate) id: Option<String>,

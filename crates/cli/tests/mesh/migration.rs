@@ -386,7 +386,7 @@ async fn after_kill_9_all_topics_are_old_or_all_are_new() {
     let mut numbers = read_numbers(&mut member(&ground, "late"), Vec::new(), count).await;
     let in_logs = written(&ground.primary, TOPIC).await + written(&ground.secondary, TOPIC).await;
     assert_eq!(i64::try_from(numbers.len()), Ok(in_logs), "each record of both clusters is read once");
-    // A batch whose acknowledgement was lost in a kill is written again if its retry comes after the next migration (docs/guide/migration.md).
+    // A batch whose acknowledgement was lost in a kill is written again if its retry comes after the next migration (docs/reference/migration.md).
     let mut seen = HashSet::new();
     numbers.retain(|number| seen.insert(*number));
     assert_in_order(numbers, count);
@@ -415,8 +415,10 @@ async fn while_the_former_cluster_is_down_producers_go_on_and_no_group_is_sent_p
     let admin = ground.proxy.admin;
     let waiting = std::thread::spawn(move || run(admin, "migrate back orders"));
     shows(&ground, "migrate status", "running");
+    shows(&ground, "status", "a migration is running (back): 0 of 1 topics");
     expect(&ground, "migrate back orders", 1, "another migration is in progress");
     expect(&ground, "migrate cancel", 0, "cancelled");
+    assert!(!run(admin, "status").1.contains("migration is running"));
     assert_eq!(block_in_place(|| waiting.join()).expect("it ends").0, 1);
     for broker in 0..2 {
         ground.secondary.restart(broker).await.expect("its port");

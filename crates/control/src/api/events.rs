@@ -81,7 +81,8 @@ async fn stream(api: &Api, sender: &mpsc::Sender<Bytes>) -> Option<()> {
     for tick in 0.. {
         let changed = snapshots.borrow_and_update().has_changed();
         if changed || tick % STATUS_TICKS == 0 {
-            let status = serde_json::to_string(&api.handle.status().await.ok()?).ok()?;
+            let status = api.migrations.add_running(api.handle.status().await.ok()?);
+            let status = serde_json::to_string(&status).ok()?;
             send("status", status).await.ok()?;
         }
         if tick % TRAFFIC_TICKS == 0 {

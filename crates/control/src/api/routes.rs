@@ -74,7 +74,7 @@ pub fn serve(listener: TcpListener, api: Api, stop: CancellationToken) -> Boxed<
 
 async fn status(State(api): State<Api>) -> Response {
     match api.handle.status().await {
-        Ok(status) => Json(status).into_response(),
+        Ok(status) => Json(api.migrations.add_running(status)).into_response(),
         Err(error) => shutting_down(error),
     }
 }

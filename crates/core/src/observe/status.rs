@@ -6,6 +6,7 @@ mod compacted;
 mod counts;
 mod fleet;
 mod interrupted;
+mod migration;
 mod mirror;
 mod reports;
 
@@ -13,6 +14,7 @@ pub use crate::{log::SpanUsage, producers::holders::InterruptedTransaction};
 pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting, Reaches};
 pub use interrupted::Interrupted;
+pub use migration::RunningMigration;
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 pub use reports::ReportSummary;
 
@@ -195,6 +197,9 @@ pub struct VirtualClusterStatus {
     pub token_keys: Option<TokenKeysStatus>,
     /// Without one log: the clusters to which the state of its migrated topics cannot be copied.
     pub migration_copy_faults: Vec<CopyFault>,
+    /// The migration that is running, unless it is a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<RunningMigration>,
     /// How near its logs are to the limits on spans.
     pub spans: SpanUsage,
 }

@@ -1,5 +1,6 @@
 //! What an operator asks for, and how far it is.
 
+use pointsman_core::observe::status::RunningMigration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -124,6 +125,21 @@ impl Job {
             back_to: None,
             resumed: 0,
         }
+    }
+
+    /// `None`: it has ended, or changes nothing.
+    pub(super) fn running(&self) -> Option<RunningMigration> {
+        (self.state == State::Running && !self.order.dry_run).then(|| RunningMigration {
+            action: match self.order.action {
+                Action::Move => "move",
+                Action::Back => "back",
+                Action::Retire => "retire",
+                Action::Evacuate => "evacuate",
+            },
+            topics_total: self.topics_total,
+            topics_done: self.topics_done,
+            reason: self.reason.clone(),
+        })
     }
 
     /// The order that finishes it, however far it has got; `None`: that could do more than was asked.

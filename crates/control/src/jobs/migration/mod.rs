@@ -37,6 +37,7 @@ use job::{Action, State, Stop, refuse};
 use pointsman_core::{
     limits,
     log::migration::Placements,
+    observe::status::Status,
     snapshot::{ChainIndex, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
@@ -114,10 +115,22 @@ impl Migrations {
     }
 
     pub(crate) fn status(&self, of: &VirtualCluster) -> Overview {
-        let own = || self.jobs().iter().map(|(job, _)| job.clone()).collect();
-        let mut jobs: Vec<Job> = self.jobs_of_fleet().unwrap_or_else(own);
+        let mut jobs = self.known_jobs();
         jobs.retain(|job| job.virtual_cluster == of.name);
         Overview { topics: of.migrated().map(|all| status::topics(all)).unwrap_or_default(), jobs }
+    }
+
+    /// Shows the running job in the status of its virtual cluster.
+    pub(crate) fn add_running(&self, mut status: Status) -> Status {
+        let jobs = self.known_jobs();
+        for of in &mut status.virtual_clusters {
+            of.migration = jobs.iter().filter(|job| *job.virtual_cluster == *of.name).find_map(Job::running);
+        }
+        status
+    }
+
+    fn known_jobs(&self) -> Vec<Job> {
+        self.jobs_of_fleet().unwrap_or_else(|| self.jobs().iter().map(|(job, _)| job.clone()).collect())
     }
 
     /// A new job, which the caller has to [run](Run::complete) unless the leader of a fleet does. `None`: another one is running.

@@ -244,6 +244,8 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
             .as_ref()
             .map(|acls| AclStatus { entries: acls.load().entries.len(), fault: acls.fault() }),
         migration_copy_faults: of.copies.faults(),
+        // The admin API knows the jobs.
+        migration: None,
         spans: reconciler.span_limit.usage(&config.name),
         token_keys: of
             .realm
