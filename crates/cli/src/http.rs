@@ -105,6 +105,11 @@ impl Server {
         self.send("POST", path, body, ANSWER)
     }
 
+    /// The same for a request that may take `more` time than others.
+    pub(crate) fn post_slow(&self, path: &str, body: &str, more: Duration) -> Result<(u16, String), Error> {
+        self.send("POST", path, body, ANSWER + more)
+    }
+
     fn send(&self, method: &str, path: &str, body: &str, patience: Duration) -> Result<(u16, String), Error> {
         let address = &self.address;
         let runtime = RUNTIME.as_ref().map_err(|error| format!("no request can be sent: {error}"))?;

@@ -6,13 +6,18 @@ use crate::{
     http::Server,
     status::{list, text},
 };
+use pointsman_core::limits::FLEET_RELOAD_REQUEST;
 use serde_json::Value;
 
 /// Reloads, and says what has changed or why nothing has.
 pub(crate) fn run(args: &ReloadArgs) -> Result<String, Error> {
-    let path = if args.all { "/v1/fleet/reload" } else { "/v1/config/reload" };
-    let (code, body) = Server::new(&args.admin)?.post(path, "")?;
-    Ok(if args.all { outcome_of_all(code, &body) } else { outcome(code, &body) }?)
+    let server = Server::new(&args.admin)?;
+    if args.all {
+        let (code, body) = server.post_slow("/v1/fleet/reload", "", FLEET_RELOAD_REQUEST)?;
+        return Ok(outcome_of_all(code, &body)?);
+    }
+    let (code, body) = server.post("/v1/config/reload", "")?;
+    Ok(outcome(code, &body)?)
 }
 
 fn outcome_of_all(code: u16, body: &str) -> Result<String, String> {

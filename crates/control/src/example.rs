@@ -35,6 +35,7 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
         confirmed,
         behind: confirmed < 7,
         differs: if name == "proxy-2" { vec![routes()] } else { Vec::new() },
+        file_differs: Vec::new(),
         connections: 1,
         clusters: [("primary".into(), Standing::Lost), ("secondary".into(), Standing::Quorum)].into(),
         cut_off_from: if name == "proxy-2" { vec!["primary".into()] } else { Vec::new() },

@@ -24,7 +24,7 @@ pub(crate) enum FleetAction {
 
 #[derive(Debug, Args)]
 pub(crate) struct ReloadArgs {
-    /// Also every other instance of the fleet, once this one has applied its file. Each reads its own
+    /// Also every other instance of the fleet, once this one has applied its file. Each reads its own, and has a minute for that
     #[arg(long)]
     pub(crate) all: bool,
     #[command(flatten)]

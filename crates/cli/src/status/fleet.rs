@@ -88,10 +88,17 @@ fn table_row(name: &str, width: usize, clusters: &[&str], cell: impl Fn(&str) ->
 
 /// Lines of their own, because a long line is cut.
 fn differences(instance: &Value) -> impl Iterator<Item = (String, bool)> {
-    list(&instance["differs"]).iter().map(|differing| {
+    let name = text(&instance["name"]);
+    let shared = list(&instance["differs"]).iter().map(move |differing| {
         let (part, of) = (text(&differing["part"]), text(&differing["virtual_cluster"]));
-        (format!("{} differs from the leader in {part} of {of}", text(&instance["name"])), true)
-    })
+        (format!("{name} differs from the leader in {part} of {of}"), true)
+    });
+    let file = list(&instance["file_differs"]).iter();
+    shared.chain(
+        file.map(move |part| {
+            (format!("the file of {name} differs from the leader's in {}", text(part)), true)
+        }),
+    )
 }
 
 fn instance_words(instance: &Value, fleet: &Value, width: usize) -> (String, bool) {

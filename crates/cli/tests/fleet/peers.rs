@@ -64,3 +64,30 @@ async fn a_dry_run_names_instances_that_do_not_answer_with_and_without_a_lease()
         silent == ["instance stopped does not answer", "instance 127.0.0.4 does not answer"]
     });
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_reload_of_all_waits_for_a_slow_instance_and_names_an_old_one() {
+    let Some(mut world) = World::new("a_reload_of_all_waits_for_a_slow_instance").await else { return };
+    world.add(2, "", "");
+    world.register("old", r#"{ "version": "0.1.0" }"#);
+    world.until(0, |s| s["fleet"]["instances"][2]["name"] == "old");
+    // Whoever reads a pipe waits for its writer.
+    let file = &world.instances[1].config;
+    let text = std::fs::read_to_string(file).expect("read");
+    std::fs::remove_file(file).expect("removed");
+    assert!(Command::new("mkfifo").arg(file).status().expect("mkfifo").success());
+    let admin = world.instances[0].admin.to_string();
+
+    let reload = std::thread::spawn(move || {
+        Command::new(BINARY).args(["reload", "--all", "--admin", &admin]).output()
+    });
+
+    world
+        .until(0, |_| reload.is_finished() || world.instances[0].log().contains("fleet waits for 127.0.0.3"));
+    std::fs::write(file, text).expect("written");
+    let output = reload.join().expect("no panic").expect("it starts");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(printed.contains("127.0.0.3: nothing has changed"), "{printed}");
+    assert!(printed.contains("old: its release is too old") && !output.status.success(), "{printed}");
+}

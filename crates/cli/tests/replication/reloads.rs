@@ -37,6 +37,13 @@ fn one_reload_reaches_all_instances_and_names_each_that_refuses() {
         error => Err(error),
     });
 
+    until(|| {
+        let page = world.command("status")?;
+        let differing = Vec::from_iter(page.lines().filter(|line| line.contains("the file of ")));
+        let is_named = matches!(differing[..], [line] if line.ends_with("leader's in virtual_clusters.main"));
+        is_named.then_some(()).ok_or(page.clone())
+    });
+
     edit(&world, 0, "failback: never", "failback: automatic");
     let printed = until(|| world.command("reload --all"));
     assert!(printed.contains(&format!("{own}: nothing has changed")), "{printed}");
@@ -44,4 +51,7 @@ fn one_reload_reaches_all_instances_and_names_each_that_refuses() {
         [0, 1].map(|at| world.instances[at].get("/v1/config").expect("its configuration").to_string());
     assert!(first.contains("automatic") && second.contains("automatic"), "{first}");
     assert!(world.instances[0].log().contains("reload of the fleet"));
+    until(|| {
+        world.command("status").and_then(|page| (!page.contains("the file of ")).then_some(()).ok_or(page))
+    });
 }

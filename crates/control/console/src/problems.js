@@ -34,6 +34,8 @@ export function* ofFleet({ lease, leader, instances, failsafe, lockstep, routing
   for (const { name, differs } of instances)
     for (const { part, virtual_cluster: owner } of differs)
       yield ["warn", `Instance ${name} differs from the leader in ${part} of ${owner}`, href("fleet")];
+  for (const { name, file_differs: parts } of instances)
+    if (parts) yield ["warn", `The file of instance ${name} differs from the leader's in ${parts.join(", ")}`, href("fleet")];
 }
 
 /** @param {NonNullable<NonNullable<Api.Status["fleet"]>["failsafe"]>} failsafe @param {boolean} hasEtcd @returns {Generator<Problem>} */

@@ -59,9 +59,11 @@ pub(super) fn failure(status: StatusCode, error: &str) -> Response {
 }
 
 pub(super) async fn in_time(request: Request, next: Next) -> Response {
-    let answer = tokio::time::timeout(limits::ADMIN_TIMEOUT, next.run(request)).await;
+    let is_slow = request.uri().path() == "/v1/fleet/reload";
+    let limit = if is_slow { limits::FLEET_RELOAD_REQUEST } else { limits::ADMIN_TIMEOUT };
+    let answer = tokio::time::timeout(limit, next.run(request)).await;
     answer.unwrap_or_else(|_| {
-        let error = format!("no answer within {} s; the log may say why", limits::ADMIN_TIMEOUT.as_secs());
+        let error = format!("no answer within {} s; the log may say why", limit.as_secs());
         failure(StatusCode::GATEWAY_TIMEOUT, &error)
     })
 }

@@ -195,7 +195,7 @@ pub(super) const ROUTES: &[Operation] = &[
             SHUTTING_DOWN,
         ]),
     post("/v1/fleet/reload", "reloadFleet", "lets every instance read its configuration file")
-        .details("Takes no body. The others are asked only if this instance has applied its own file.")
+        .details("Takes no body. The others are asked only if this instance has applied its own file, and have 60 s to answer.")
         .answers(&[
             json::<FleetReload>(200, "Each file is in force"),
             json::<FleetReload>(409, "An instance has applied nothing, or has not answered"),

@@ -76,6 +76,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                     drop(reply.send(vec!["proxy-3".into()]));
                 }
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
+                Request::Reload(_, reply) => drop(reply.send(Default::default())),
                 Request::Save(reply) => drop(reply),
                 Request::Config(reply) => {
                     let config = pointsman_core::config::Config::parse(VALID, "pointsman.yaml", "".as_ref());

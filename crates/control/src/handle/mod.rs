@@ -3,7 +3,7 @@
 pub(crate) mod history;
 pub(crate) mod lists;
 pub mod preview;
-pub(crate) mod reloads;
+pub mod reloads;
 pub(crate) mod served;
 pub mod topic_offsets;
 
@@ -66,6 +66,8 @@ pub enum Request {
     Save(oneshot::Sender<Ticket>),
     /// Asks the other instances of a fleet for their usage, with these parameters at this Unix time.
     Usage(Box<str>, u64, oneshot::Sender<UsageAnswers>),
+    /// Lets the other instances of a fleet reload their files. The answer comes when they have.
+    Reload(reloads::Order, oneshot::Sender<reloads::Outcomes>),
     /// A virtual cluster as it would be with a chain of this cluster. `None`: the cluster is not up.
     PreviewChain(Arc<str>, Arc<str>, oneshot::Sender<Result<Option<Arc<VirtualCluster>>, String>>),
     /// Gives a virtual cluster a chain of this cluster, without a route.
@@ -246,6 +248,8 @@ pub struct Handle {
     pub(crate) archive: Option<Arc<Archive>>,
     pub(crate) reports: crate::state::reports::Reports,
     pub(crate) reloads: Arc<reloads::Orders>,
+    /// Of the configuration file in force.
+    pub(crate) file: tokio::sync::watch::Sender<pointsman_core::fleet::FileDigests>,
     recent: Arc<lists::Recent>,
 }
 
@@ -267,6 +271,7 @@ impl Handle {
                 archive: None,
                 reports: Default::default(),
                 reloads: Arc::default(),
+                file: Default::default(),
                 recent: Arc::default(),
             },
             receiver,

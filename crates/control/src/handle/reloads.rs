@@ -1,24 +1,19 @@
-//! Orders of other instances to reload this one's file. They travel as usage queries do, and are repeated until the answer has the outcome.
+//! Orders of other instances to reload this one's file. They are repeated until they are answered, and carried out once.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
-use tokio::{
-    sync::{Notify, watch},
-    time::timeout,
-};
+use tokio::sync::Notify;
 
-const WORD: &str = "/reload ";
 /// Orders that are remembered, so that a repetition reloads nothing.
 const KEPT: usize = 16;
-const ANSWER_WAIT: Duration = Duration::from_secs(2);
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Order {
+/// An order to all other instances of a fleet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Order {
     /// A random number.
     pub(crate) id: u64,
     /// Who has given the command, for the audit log.
@@ -26,59 +21,58 @@ pub(crate) struct Order {
 }
 
 /// How the reload of an instance has ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Reloaded {
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Reloaded {
     /// Whether its file is in force.
     pub(crate) applied: bool,
     /// Its changes, or why nothing was applied; one line each.
     pub(crate) details: Vec<String>,
 }
 
+/// By instance.
+pub type Outcomes = BTreeMap<Arc<str>, Reloaded>;
+
 /// The orders that this instance has got, the oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Orders {
-    all: Mutex<VecDeque<(Order, Option<Reloaded>)>>,
+    all: Mutex<VecDeque<Taken>>,
     news: Notify,
-    finished: watch::Sender<()>,
 }
 
-impl Order {
-    pub(crate) fn question(&self) -> String {
-        format!("{WORD}{}", serde_json::json!(self))
-    }
+#[derive(Debug)]
+struct Taken {
+    order: Order,
+    outcome: Option<Reloaded>,
+    /// The outcome was sent after the last repetition.
+    is_answered: bool,
+}
 
-    pub(crate) fn parse(question: &str) -> Option<Self> {
-        serde_json::from_str(question.strip_prefix(WORD)?).ok()
+impl Reloaded {
+    pub(crate) fn failure(why: &str) -> Self {
+        Self { applied: false, details: vec![why.into()] }
     }
 }
 
 impl Orders {
-    /// The outcome as JSON, or `null` if the reload takes longer. One query has to be enough, because a silent instance makes it slow.
-    pub(crate) async fn answer(&self, order: &Order) -> String {
-        let mut finished = self.finished.subscribe();
-        drop(timeout(ANSWER_WAIT, finished.wait_for(|()| self.outcome(order).is_some())).await);
-        serde_json::json!(self.outcome(order)).to_string()
-    }
-
-    /// Takes the order if it is new.
-    fn outcome(&self, order: &Order) -> Option<Reloaded> {
+    /// A known order only gets its answer again.
+    pub(crate) fn take(&self, order: Order) {
         let mut all = self.locked();
-        if let Some((_, outcome)) = all.iter().find(|(known, _)| known.id == order.id) {
-            return outcome.clone();
+        if let Some(known) = all.iter_mut().find(|known| known.order.id == order.id) {
+            known.is_answered = false;
+            return;
         }
         if all.len() >= KEPT {
             all.pop_front();
         }
-        all.push_back((order.clone(), None));
+        all.push_back(Taken { order, outcome: None, is_answered: false });
         self.news.notify_one();
-        None
     }
 
     /// Waits for an order without an outcome.
     pub(crate) async fn next(&self) -> Order {
         loop {
             let due =
-                self.locked().iter().find(|(_, outcome)| outcome.is_none()).map(|(order, _)| order.clone());
+                self.locked().iter().find(|taken| taken.outcome.is_none()).map(|taken| taken.order.clone());
             match due {
                 Some(order) => return order,
                 None => self.news.notified().await,
@@ -87,13 +81,40 @@ impl Orders {
     }
 
     pub(crate) fn finish(&self, id: u64, reloaded: Reloaded) {
-        if let Some((_, outcome)) = self.locked().iter_mut().find(|(order, _)| order.id == id) {
-            *outcome = Some(reloaded);
+        if let Some(taken) = self.locked().iter_mut().find(|taken| taken.order.id == id) {
+            taken.outcome = Some(reloaded);
         }
-        self.finished.send_replace(());
     }
 
-    fn locked(&self) -> MutexGuard<'_, VecDeque<(Order, Option<Reloaded>)>> {
+    /// The outcomes that have to be sent, each with the id of its order. They count as sent then.
+    pub(crate) fn take_answers(&self) -> Vec<(u64, Reloaded)> {
+        let mut answers = Vec::new();
+        for taken in self.locked().iter_mut().filter(|taken| !taken.is_answered) {
+            answers.extend(taken.outcome.clone().map(|outcome| (taken.order.id, outcome)));
+            taken.is_answered = taken.outcome.is_some();
+        }
+        answers
+    }
+
+    fn locked(&self) -> MutexGuard<'_, VecDeque<Taken>> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_order_gets_the_first_outcome_again() {
+        let (orders, order) = (Orders::default(), Order { id: 7, caller: None });
+        orders.take(order.clone());
+        assert_eq!(orders.take_answers(), []);
+        orders.finish(7, Reloaded::failure("why"));
+        assert_eq!([orders.take_answers().len(), orders.take_answers().len()], [1, 0]);
+
+        orders.take(order);
+
+        assert_eq!(orders.take_answers(), [(7, Reloaded::failure("why"))]);
     }
 }

@@ -103,6 +103,7 @@ impl Handover {
     pub(crate) fn learn(&self, fact: &Fact, now: Now) {
         match fact {
             Fact::Traffic(_) | Fact::UsageAsked(..) | Fact::UsageAnswered(..) => {}
+            Fact::ReloadOrdered { .. } | Fact::Reloaded { .. } => {}
             // The logs take these in.
             Fact::Passed(..)
             | Fact::Tail(..)

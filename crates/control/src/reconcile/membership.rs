@@ -72,6 +72,8 @@ pub(super) struct Fleet {
     pub(super) relay: Relay,
     pub(super) commands: Commands,
     pub(super) traffic: TrafficNotes,
+    /// The orders to reload that this instance has given, and that wait for answers.
+    pub(super) reloads: Vec<super::fleet::reloads::Given>,
     pub(super) migrations: MigrationNotes,
 
     pub(super) figures: Figures,
@@ -314,6 +316,7 @@ impl Fleet {
             confirmed: report.confirmed,
             behind: report.confirmed < view.generation,
             differs: view.differences(report),
+            file_differs: view.file_differences(report),
             connections: report.connections,
             clusters: report.clusters.iter().map(|(name, vote)| (name.clone(), vote.standing)).collect(),
             cut_off_from: cut_off_from(name),

@@ -139,6 +139,10 @@ impl Loop {
             Request::Usage(parameters, now_ms, reply) => {
                 reconciler.with_fleet(|fleet, local| fleet.ask_usage(local, parameters, now_ms, reply));
             }
+            Request::Reload(_, reply) if reconciler.fleet.is_none() => drop(reply.send(Default::default())),
+            Request::Reload(order, reply) => {
+                reconciler.with_fleet(|fleet, local| fleet.order_reload(order, reply, local.now()));
+            }
             Request::Save(reply) => {
                 let _ = reply.send(reconciler.save_all());
             }

@@ -4,6 +4,7 @@
 
 mod fleet;
 pub mod in_force;
+mod parts;
 
 use crate::{
     access::{
@@ -125,6 +126,7 @@ impl Reloader {
     /// For the configuration file of the process, with its present content.
     pub fn showing(path: PathBuf, handle: Handle, shown: Shown) -> Self {
         let file = Some(path.display().to_string()).filter(|file| !file.is_empty());
+        handle.file.send_replace(parts::digests(&shown));
         let in_force = InForce { file, since_ms: Clock::unix_ms(), shown, last_reload: None };
         Self { path, handle, turn: Arc::default(), in_force: Arc::new(StdMutex::new(in_force)) }
     }
@@ -153,6 +155,7 @@ impl Reloader {
         if let Some((word, details)) = outcome.summary() {
             let mut in_force = self.in_force.lock().unwrap_or_else(PoisonError::into_inner);
             in_force.record(word, details, read.filter(|_| is_applied));
+            self.handle.file.send_replace(parts::digests(&in_force.shown));
         }
         outcome.log();
         outcome

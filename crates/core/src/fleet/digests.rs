@@ -18,6 +18,9 @@ pub struct Digests(BTreeMap<Arc<str>, Parts>);
 
 type Parts = BTreeMap<Arc<str>, Arc<str>>;
 
+/// The digest of each part of a configuration file, by its path. They are only shown, and decide nothing.
+pub type FileDigests = BTreeMap<Arc<str>, Arc<str>>;
+
 /// A part of the configuration in which two instances differ.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[schemars(inline)]

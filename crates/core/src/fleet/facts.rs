@@ -124,6 +124,24 @@ pub enum Fact {
     UsageAsked(Arc<str>, Box<str>, u64),
     /// The id of that query, an instance, the index and number of the parts of its answer, and one part.
     UsageAnswered(Arc<str>, Arc<str>, (usize, usize), Box<str>),
+    /// On any chain: all other instances are to reload their files. It is repeated until they have answered, and carried out once.
+    ReloadOrdered {
+        /// A random number.
+        id: u64,
+        /// Who has given the command, for the audit log.
+        caller: Option<Arc<str>>,
+    },
+    /// The answer of one instance.
+    Reloaded {
+        /// That of the order.
+        id: u64,
+        /// Its name.
+        instance: Arc<str>,
+        /// Whether its file is in force.
+        applied: bool,
+        /// Its changes, or why nothing was applied.
+        details: Vec<String>,
+    },
 }
 
 /// What was deleted of a topic.
@@ -366,6 +384,10 @@ impl Fact {
             | Self::Deleted(name, _) => FACT_BYTES + name.len(),
             Self::Reported(_, key, _) => FACT_BYTES + key_bytes(key),
             Self::Traffic(update) => FACT_BYTES + serde_json::to_vec(update).map_or(0, |text| text.len()),
+            Self::ReloadOrdered { caller, .. } => FACT_BYTES + caller.as_deref().map_or(0, str::len),
+            Self::Reloaded { instance, details, .. } => {
+                FACT_BYTES + instance.len() + details.iter().map(String::len).sum::<usize>()
+            }
             Self::UsageAsked(_, text, _)
             | Self::UsageAnswered(.., text)
             | Self::Letter { part: text, .. } => FACT_BYTES + text.len(),

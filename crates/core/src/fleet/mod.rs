@@ -34,7 +34,7 @@ pub use copy_report::{CopyReport, PartitionSet};
 pub use decider::{
     Assignment, Case, Checker, CopyId, Custody, Duty, Inquiry, Others, Reach, Remark, Situation, Verdict,
 };
-pub use digests::{DifferingPart, Digests};
+pub use digests::{DifferingPart, Digests, FileDigests};
 pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
@@ -146,6 +146,16 @@ impl View {
     pub fn differences(&self, report: &Report) -> Vec<DifferingPart> {
         let leader = self.leader.as_ref().and_then(|leader| self.instances.get(&leader.instance));
         leader.map(|leader| report.digests.differences(&leader.digests)).unwrap_or_default()
+    }
+
+    /// The same for all parts of their files, including those that only one has. There are none unless both have reported their files.
+    pub fn file_differences(&self, report: &Report) -> Vec<Arc<str>> {
+        let leader = self.leader.as_ref().and_then(|leader| self.instances.get(&leader.instance));
+        let leader = leader.filter(|leader| !leader.file.is_empty() && !report.file.is_empty());
+        let Some(Report { file, .. }) = leader else { return Vec::new() };
+        let changed = report.file.iter().filter(|(part, digest)| file.get(*part) != Some(*digest));
+        let missing = file.iter().filter(|(part, _)| !report.file.contains_key(*part));
+        changed.chain(missing).map(|(part, _)| part.clone()).collect()
     }
 }
 

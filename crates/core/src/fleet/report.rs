@@ -5,7 +5,7 @@
 use super::{
     activity::InUse,
     copy_report::CopyReport,
-    digests::Digests,
+    digests::{Digests, FileDigests},
     roster::{Peer, PeerId},
 };
 use crate::{
@@ -29,6 +29,9 @@ pub struct Report {
     pub peer: Option<Peer>,
     /// Its configuration, as far as all instances must share it.
     pub digests: Digests,
+    /// The file that it has in force. Empty: it has not said that yet, or its release does not.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub file: FileDigests,
     /// Its routing, by virtual cluster; `None`: its release routes by its own file.
     pub routing: Option<BTreeMap<Arc<str>, RoutingReport>>,
     /// None of its connections uses an older generation.
@@ -71,6 +74,8 @@ pub struct Report {
     pub knows_partial_outages: bool,
     /// Its release reads state format 11, and commands about holds.
     pub knows_holds: bool,
+    /// Its release answers a [`ReloadOrdered`](super::facts::Fact::ReloadOrdered).
+    pub takes_reload_orders: bool,
     /// `None`: it has no permit, or its release does not wait for a synchronous standby in place of other instances.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenure: Option<Tenure>,

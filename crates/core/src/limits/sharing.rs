@@ -44,3 +44,7 @@ pub const FLEET_EXPANDED: u64 = 64 << 20;
 pub const FLEET_LIST_AGE: Duration = Duration::from_secs(2);
 /// Larger ones are used for longer, so that they pass etcd at so many bytes per second: 72 MB of history in an hour.
 pub const FLEET_LIST_RATE: usize = 20_000;
+/// How long `reload --all` waits for the other instances. A reload reads files, perhaps from a slow volume, and derives keys from passwords.
+pub const FLEET_RELOAD_WAIT: Duration = Duration::from_secs(60);
+/// Time for its whole request: as long for the instance that gets it, which reloads first.
+pub const FLEET_RELOAD_REQUEST: Duration = FLEET_RELOAD_WAIT.saturating_mul(2);

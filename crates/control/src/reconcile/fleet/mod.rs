@@ -13,6 +13,7 @@ mod lockstep;
 mod peers;
 mod placements;
 mod reach;
+pub(super) mod reloads;
 mod rerouting;
 mod routing;
 mod usage;
@@ -98,6 +99,7 @@ impl Fleet {
             relay: Relay::default(),
             commands: Commands::default(),
             traffic: TrafficNotes::default(),
+            reloads: Vec::new(),
             migrations,
             figures: Figures::default(),
         }
@@ -241,6 +243,7 @@ impl Fleet {
         self.advance_relay(local);
         self.learn_topics(local);
         self.exchange_traffic(local);
+        self.exchange_reloads(local.now());
         self.release_facts(local);
         self.update_verdicts(local);
         self.report(local, passed_barrier);
@@ -353,6 +356,7 @@ impl Fleet {
             version: env!("CARGO_PKG_VERSION").into(),
             peer: self.peers().map(|peers| peers.own().clone()),
             digests: self.digests.clone(),
+            file: self.migrations.handle.file.borrow().clone(),
             routing: Some(self.routing.reports()),
             confirmed: self.confirmed,
             advertise: slot_hosts.as_ref().map(|pattern| name_of_slot(pattern, 0).into()),
@@ -372,6 +376,7 @@ impl Fleet {
             resumes_transactions: true,
             knows_partial_outages: true,
             knows_holds: true,
+            takes_reload_orders: true,
             tenure: self.tenure(),
             availability: local
                 .chains

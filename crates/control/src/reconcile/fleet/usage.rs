@@ -9,7 +9,7 @@ use super::super::{
 };
 use crate::{
     clock::Clock,
-    handle::{UsageAnswers, lists::List, reloads::Order},
+    handle::{UsageAnswers, lists::List},
     state::changes::{Change, Changes, Section},
 };
 use pointsman_core::{fleet::facts::Fact, limits::FLEET_BATCH, traffic::sharing::Update};
@@ -28,8 +28,6 @@ impl Fleet {
             Fact::Traffic(update) if is_fresh || !update.is_sample() => {
                 self.traffic.received.push((chain.clone(), *update));
             }
-            // The file may have changed since.
-            Fact::UsageAsked(_, parameters, _) if !is_fresh && Order::parse(&parameters).is_some() => {}
             Fact::UsageAsked(id, parameters, now_ms) => self.traffic.asked.push((id, parameters, now_ms)),
             Fact::UsageAnswered(id, instance, place, text) => {
                 self.relay.add_part(&id, &instance, place, text);
@@ -110,13 +108,8 @@ impl Fleet {
                     journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));
                 }
             };
-            if let Some(order) = Order::parse(&parameters) {
-                let reloads = self.migrations.handle.reloads.clone();
-                local.around.tasks.spawn(async move { send(reloads.answer(&order).await) });
-            } else {
-                let work = move || send(answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()));
-                local.around.tasks.spawn_blocking(work);
-            }
+            let work = move || send(answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()));
+            local.around.tasks.spawn_blocking(work);
         }
     }
 }

@@ -109,6 +109,7 @@ impl Reconciler {
             {
                 cluster.refresher.look_up(std::slice::from_ref(topic));
             }
+            self.with_fleet(|fleet, _| fleet.on_reload_fact(&fact, is_fresh));
             self.with_fleet(|fleet, _| fleet.on_traffic_fact(&name, fact, is_fresh));
         }
     }

@@ -91,6 +91,10 @@ pub struct InstanceStatus {
     pub behind: bool,
     /// The parts in which its configuration differs from the leader's.
     pub differs: Vec<DifferingPart>,
+    /// The parts in which its file in force differs from the leader's, such as `readiness` or `clusters.primary`. Secrets, paths of files and
+    /// the instance's own name and addresses are not compared. It is missing if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub file_differs: Vec<Arc<str>>,
     /// Its client connections, some seconds ago.
     pub connections: u64,
     /// The standing of each cluster by its probes: `quorum`, `lost` or `unknown`.
