@@ -29,15 +29,19 @@ pub(crate) fn run(AclsArgs { action, file, about }: &AclsArgs) -> Result<ExitCod
     if matches!(action, AclsAction::List) {
         let found = matching(&entries, about);
         return crate::say(&if found.is_empty() { "no ACLs\n".into() } else { written(found, "") });
-    } else if matches!(action, AclsAction::Export) {
+    } else if let AclsAction::Export { grant_on, command_config } = action {
         // No moment allows more than the end.
         let mut found = matching(&entries, about);
         found.sort_by_key(|entry| entry.permission);
+        let count = found.len();
         let commands = found
             .into_iter()
             .map(|entry| command(entry, [entry.operation]))
             .collect::<Result<String, _>>()?;
-        return crate::say(&format!("#!/bin/sh\nset -e\n{commands}"));
+        let script = format!("#!/bin/sh\nset -e\n{commands}");
+        let Some(servers) = grant_on else { return crate::say(&script) };
+        crate::rights::grant::run_script(&script, None, servers, command_config.as_deref())?;
+        return crate::say(&format!("{servers} has these {count} ACLs now. None was deleted there.\n"));
     }
     let (words, is_good) = check(file, entries, about);
     crate::say(&words).map(|success| if is_good { success } else { ExitCode::FAILURE })

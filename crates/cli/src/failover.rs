@@ -1,11 +1,13 @@
 //! `pointsman failover`: holds or resumes the automatic moves of chains, and shows the reports of past ones.
 
+mod direct;
 mod reports;
 
 use crate::{
-    args::{FailoverAction, FailoverArgs},
+    args::{self, AdminArgs, Command, FailoverAction, FailoverArgs, ReadinessArgs},
     error::Error,
     http::Server,
+    leave, readiness,
     replication::accepted,
     say,
     status::{list, text},
@@ -18,12 +20,17 @@ pub(crate) fn run(args: &FailoverArgs) -> Result<ExitCode, Error> {
     let server = Server::new(&args.admin)?;
     let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
     let (verb, mut body, done) = match &args.action {
-        FailoverAction::Hold { purpose, reason } => (
+        FailoverAction::Hold { purpose, reason, .. } => (
             "hold",
             json!({ "purpose": purpose, "reason": reason }),
             "automatic failover and failback are held",
         ),
-        FailoverAction::Resume => ("resume", json!({}), "the hold has ended"),
+        FailoverAction::Resume { wait } => {
+            if let Some(limit) = wait {
+                direct::until_none(&server, &name, args.chain.as_deref(), *limit)?;
+            }
+            ("resume", json!({}), "the hold has ended")
+        }
         FailoverAction::Reports { action } => {
             return reports::run(&server, (&name, args.chain.as_deref()), action.as_ref());
         }
@@ -39,7 +46,29 @@ pub(crate) fn run(args: &FailoverArgs) -> Result<ExitCode, Error> {
         let label = decided["chain"].as_str().map_or(name.clone(), |chain| format!("{name}/{chain}"));
         say(&format!("{label}: {done}\n"))?;
     }
-    say(next_step(&args.action))
+    match args.action {
+        FailoverAction::Hold { report: true, .. } => report_for_leaving(&args.admin, name),
+        FailoverAction::Resume { wait: wait @ Some(_) } => {
+            let (virtual_cluster, admin) = (Some(name), args.admin.clone());
+            readiness::run_on(
+                &server,
+                &ReadinessArgs { virtual_cluster, cluster: None, wait, strict: false, json: false, admin },
+            )
+        }
+        _ => say(next_step(&args.action)),
+    }
+}
+
+/// Unfit topics are no failure of the hold.
+fn report_for_leaving(admin: &AdminArgs, virtual_cluster: String) -> Result<ExitCode, Error> {
+    let Ok(Command::Leave(mut dry_run)) = args::parse(["leave", "--dry-run"].map(Into::into)) else {
+        return Err(Error::Failed(
+            "the hold is in force; run `pointsman leave --dry-run` for the report".into(),
+        ));
+    };
+    (dry_run.admin, dry_run.virtual_cluster) = (admin.clone(), Some(virtual_cluster));
+    leave::run(&dry_run).map_err(|why| format!("the hold is in force, but there is no report: {why}"))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// The home chain needs no name.
@@ -53,13 +82,13 @@ fn all_chains(server: &Server, name: &str) -> Result<Vec<Value>, Error> {
 fn next_step(action: &FailoverAction) -> &'static str {
     match action {
         FailoverAction::Hold { purpose, .. } if purpose == "adopting" => {
-            "Next: move the applications. When `pointsman clients` lists no direct ones, run `pointsman failover resume`.\n"
+            "Next: move the applications; `pointsman clients` lists the direct ones. Then run `pointsman failover resume --wait 15m`.\n"
         }
         FailoverAction::Hold { purpose, .. } if purpose == "leaving" => {
             "Next: run `pointsman leave --dry-run`.\n"
         }
         FailoverAction::Hold { .. } => "Next: when you are done, run `pointsman failover resume`.\n",
-        FailoverAction::Resume | FailoverAction::Reports { .. } => {
+        FailoverAction::Resume { .. } | FailoverAction::Reports { .. } => {
             "Next: run `pointsman readiness --wait 1m`.\n"
         }
     }

@@ -89,7 +89,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Users(args) => say(&users::run(&args)?),
         Command::Admins(args) => say(&admins::run(&args)?),
         Command::Acls(args) => acls::run(&args),
-        Command::Rights(args) => say(&rights::run(&args)?),
+        Command::Rights(args) => rights::run(&args),
         Command::State(args) => state::run(&args).map(|()| ExitCode::SUCCESS),
         Command::Fleet(args) => say(&fleet::run(&args)?),
         Command::Certs(args) => say(&certs::run(&args)?),

@@ -18,9 +18,14 @@ use std::{
 const POLL: Duration = Duration::from_millis(500);
 
 pub(crate) fn run(args: &ReadinessArgs) -> Result<ExitCode, Error> {
-    let (server, begun) = (Server::new(&args.admin).map_err(unknown)?, Instant::now());
+    run_on(&Server::new(&args.admin).map_err(unknown)?, args)
+}
+
+/// The same with a server that another command has opened.
+pub(crate) fn run_on(server: &Server, args: &ReadinessArgs) -> Result<ExitCode, Error> {
+    let begun = Instant::now();
     let answer = loop {
-        let answer = ask(&server, args);
+        let answer = ask(server, args);
         let may_improve = match &answer {
             Ok(answer) => exit_code(answer, args.strict) != 0 && answer["verdict"] != "off",
             Err(error) => matches!(error, Error::NoAnswer(_) | Error::Failed(_)),

@@ -151,7 +151,7 @@ fn clients(answer: &Value) -> String {
         .fold(shown, |page, (chain, found)| page + &direct(chain, found))
 }
 
-fn direct(chain: &str, found: &Value) -> String {
+pub(crate) fn direct(chain: &str, found: &Value) -> String {
     let topics = list(&found["topics"]).iter().map(|topic| json!({ "written_topic": topic }));
     let rows = Value::from_iter(topics.chain(list(&found["groups"]).iter().cloned()));
     let shown = table(&rows, &["written_topic", "group", "hosts", "client_ids"], "", &|row, column| {

@@ -1,8 +1,10 @@
 //! `pointsman rights`, and what `check` says of `copy.access`.
 
 use crate::support::{BINARY, Scratch};
+use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::process::run;
 use std::{fs, process::Command};
+use tokio::task::block_in_place;
 
 const LOGIN: &str = "sasl: { mechanism: PLAIN, username: p, password: secret }";
 const TOKEN: &str = "sasl: { mechanism: OAUTHBEARER, token: secret }";
@@ -81,5 +83,49 @@ fn check_warns_of_a_shared_standby_and_of_clients_that_may_change_acls() {
 
     for words in ["access true", "b has another chain", "so may every client"] {
         assert!(printed.contains(words), "{printed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_grant_runs_the_script_for_each_cluster_and_then_checks_them() {
+    let (scratch, users) = (Scratch::new(), vec![("p".to_owned(), "secret".to_owned())]);
+    let start = |name| Cluster::start(ClusterSpec { users: users.clone(), ..ClusterSpec::new(name, 1) });
+    let clusters = [start("a").await, start("b").await].map(|cluster| cluster.expect("a sandbox"));
+    let [a, b] = clusters.each_ref().map(Cluster::bootstrap);
+    for (file, login) in [("p.yaml", LOGIN), ("open.yaml", "")] {
+        let text = format!(
+            "clusters:\n  a: {{ bootstrap_servers: [{a}], {LOGIN} }}\n  b: {{ bootstrap_servers: [{b}], {login} }}\n\
+             virtual_clusters:\n  main: {{ listen: 127.0.0.1:9092, chain: [a, b] }}\n"
+        );
+        fs::write(scratch.0.join(file), text).expect("a file");
+    }
+    fs::write(scratch.0.join("acls.yaml"), "- { allow: User:billing, operations: [READ], topic: orders }\n")
+        .expect("a file");
+    let pointsman = |tool: &str, line: &str| {
+        let mut command = Command::new(BINARY);
+        command.args(line.split(' ')).current_dir(&scratch.0).env("KAFKA_ACLS", tool);
+        let output = block_in_place(|| command.output()).expect("the binary");
+        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    };
+    let call = |servers: &str| format!("--bootstrap-server {servers} --command-config login --add");
+
+    for (tool, line, code, expected, absent) in [
+        ("echo", "rights -c p.yaml --grant", 0, vec![call(&a), call(&b), "ok: p.yaml".into()], "#!"),
+        ("echo", "rights -c p.yaml --grant --cluster b", 0, vec![call(&b)], "a: the rights"),
+        ("echo", "rights -c p.yaml --grant --cluster c", 2, vec!["no cluster".into()], "--add"),
+        ("echo", "rights -c open.yaml --grant", 1, vec!["b has no login".into()], "--add"),
+        ("false", "rights -c p.yaml --grant", 1, vec![format!("has failed for {a}")], "granted"),
+        (
+            "echo",
+            &*format!("acls export -f acls.yaml --grant-on {b}"),
+            0,
+            vec![call(&b), "User:billing".into()],
+            "#!",
+        ),
+    ] {
+        let (found, printed) = pointsman(tool, &format!("{line} --command-config login"));
+
+        let is_expected = expected.iter().all(|words| printed.contains(words)) && !printed.contains(absent);
+        assert!(found == Some(code) && is_expected, "{line}: {found:?}: {printed}");
     }
 }

@@ -35,7 +35,14 @@ pub(crate) enum AclsAction {
     /// Print the ACLs that match all options
     List,
     /// Print them as a shell script for `kafka-acls.sh`, which gets the arguments of the script
-    Export,
+    Export {
+        /// Run the script for the cluster at this address, instead of printing it
+        #[arg(long, value_name = "HOST:PORT")]
+        grant_on: Option<String>,
+        /// The login of an administrator, for `kafka-acls.sh`
+        #[arg(long, value_name = "FILE", requires = "grant_on")]
+        command_config: Option<PathBuf>,
+    },
     /// Find faults of the file. With a principal, an operation and a resource: tell whether that is allowed, and by which ACLs
     Check,
 }

@@ -5,7 +5,7 @@ use clap::Args;
 use std::{env, net::IpAddr, path::PathBuf};
 
 /// An admin API, and who asks. Its heading also covers later options, so it is the last field of a command.
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Admin API")]
 pub(crate) struct AdminArgs {
     /// Its `admin.listen`: `host:port`, `http://host:port` or `https://host:port`. A login on another machine needs the scheme

@@ -1,7 +1,8 @@
 //! The arguments of `failover`.
 
-use super::AdminArgs;
+use super::{AdminArgs, readiness::duration};
 use clap::{Args, Subcommand};
+use std::time::Duration;
 
 /// Hold or resume automatic failover, and see what failovers have lost
 ///
@@ -11,6 +12,7 @@ use clap::{Args, Subcommand};
   pointsman failover hold --for adopting
   pointsman failover hold --reason \"brokers are upgraded\"
   pointsman failover resume
+  pointsman failover resume --wait 15m
   pointsman failover reports")]
 pub(crate) struct FailoverArgs {
     #[command(subcommand)]
@@ -38,9 +40,18 @@ pub(crate) enum FailoverAction {
         /// The reason in one line
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
+        /// Then print what direct clients would find, as `leave --dry-run` does
+        #[arg(long)]
+        report: bool,
     },
     /// Let the configuration decide again. A failover or failback that is due begins at once
-    Resume,
+    Resume {
+        /// Resume only when no direct client is seen, and then wait for readiness; each for up to this long
+        ///
+        /// If direct clients remain, it names them, keeps the hold, and exits with 1. Otherwise it has the exit code of `readiness`.
+        #[arg(long, value_name = "DURATION", value_parser = duration)]
+        wait: Option<Duration>,
+    },
     /// List the reports of failovers
     ///
     /// Each failover of a replicated chain gets one, which stays open until you close it.

@@ -34,6 +34,6 @@ pub(crate) struct ReadinessArgs {
     pub(crate) admin: AdminArgs,
 }
 
-fn duration(text: &str) -> Result<Duration, &'static str> {
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
     parse_duration(text).ok_or("expected a duration with its unit, such as 30s or 2m")
 }

@@ -1,5 +1,6 @@
 //! `pointsman rights`: a shell script that gives Pointsman's user what a configuration needs.
 
+pub(crate) mod grant;
 mod needs;
 
 use crate::{acls, args::RightsArgs, error::Error};
@@ -9,7 +10,10 @@ use pointsman_core::{
     access::acl::{ANONYMOUS, ANY, Entry, Operation, Permission, USER},
     config::{ClusterConfig, Config, split_cluster_name},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    process::ExitCode,
+};
 
 const HEAD: &str = "\
 #!/bin/sh
@@ -20,9 +24,9 @@ set -e
 case \"$1\" in
 ";
 
-pub(crate) fn run(args: &RightsArgs) -> Result<String, Error> {
+pub(crate) fn run(args: &RightsArgs) -> Result<ExitCode, Error> {
     let config = reload::load(args.config.path()?).map_err(|error| error.to_string())?;
-    Ok(script(&config, args.admin_tools)?)
+    if args.grant { grant::run(&config, args) } else { crate::say(&script(&config, args.admin_tools)?) }
 }
 
 /// Names of clusters have only letters, digits, `.`, `_` and `-`. All other text of the file is quoted, and never in a comment.

@@ -2,7 +2,9 @@
 
 use super::{client::*, fleet::join, world::*};
 use pointsman_testkit::etcd::etcd_or_skip;
+use pointsman_wire::Struct;
 
+const LEAVE_GROUP: (i16, i16) = (13, 1);
 const HOLD: &str = "failover hold --for adopting --reason billing";
 
 /// Kills a cluster, and waits until the last instance has judged that.
@@ -72,4 +74,22 @@ fn a_hold_with_a_wrong_reason_or_chain_is_refused() {
         assert!(error.contains(cause), "{error}");
     }
     assert!(world.status()["virtual_clusters"][0]["holds"].is_null());
+}
+
+#[test]
+fn a_hold_can_report_for_leaving_and_a_waiting_resume_keeps_it_while_clients_are_direct() {
+    let world = World::copied(2, "a");
+    let is_held = || !world.status()["virtual_clusters"][0]["holds"].is_null();
+    let member = world.direct[PRIMARY].join("billing");
+    until_eq(|| world.status()["virtual_clusters"][0]["direct"]["group_count"].take(), &1);
+    let report = world.command("failover hold --for leaving --report").expect("a hold");
+    assert!(report.contains("are held") && report.contains("orders"), "{report}");
+
+    let refusal = world.command("failover resume --wait 1ms").expect_err("a direct client");
+
+    assert!(refusal.contains("nothing was changed") && is_held(), "{refusal}");
+    let leave = Struct::new().with("GroupId", "billing").with("MemberId", member.str("MemberId"));
+    world.direct[PRIMARY].call(LEAVE_GROUP, &leave);
+    let verdict = until(|| world.command("failover resume --wait 10s"));
+    assert!(verdict.contains("secondary): ready") && !is_held(), "{verdict}");
 }

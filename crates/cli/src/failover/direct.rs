@@ -1,0 +1,75 @@
+//! `pointsman failover resume --wait`: the wait for the last direct client, which would not follow a failover.
+
+use crate::{
+    error::Error,
+    http::Server,
+    say,
+    status::{list, number, text},
+    traffic,
+};
+use serde_json::Value;
+use std::{
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+const POLL: Duration = Duration::from_millis(500);
+
+/// Prints who is left whenever that changes. `chain`: `None` for all.
+pub(super) fn until_none(
+    server: &Server,
+    name: &str,
+    chain: Option<&str>,
+    limit: Duration,
+) -> Result<(), Error> {
+    let (begun, mut shown) = (Instant::now(), String::new());
+    loop {
+        let status: Value = serde_json::from_str(&server.get("/v1/status")?).unwrap_or_default();
+        let own = list(&status["virtual_clusters"]).iter().find(|of| text(&of["name"]) == name);
+        let left = remaining(own.ok_or_else(|| format!("there is no virtual cluster {name:?}"))?, chain);
+        if left.is_empty() {
+            return Ok(());
+        }
+        if left != shown {
+            say(&left)?;
+            shown = left;
+        }
+        if begun.elapsed() >= limit {
+            let why = "nothing was changed, because there may be direct clients: move them and repeat this, or resume without --wait";
+            return Err(Error::Failed(why.into()));
+        }
+        sleep(POLL);
+    }
+}
+
+/// Empty only if all these chains were searched, and nobody was found. An unknown name selects all.
+fn remaining(virtual_cluster: &Value, chain: Option<&str>) -> String {
+    let (name, further) = (text(&virtual_cluster["name"]), list(&virtual_cluster["further_chains"]));
+    let named = further.iter().find(|of| Some(text(&of["name"])) == chain);
+    let labelled = further.iter().map(|of| (format!("{name}/{}", text(&of["name"])), of));
+    let all = [(name.to_owned(), virtual_cluster)].into_iter().chain(labelled);
+    let words = |(label, of): (String, &Value)| match &of["direct"] {
+        Value::Null => format!(
+            "{label}: direct clients are unknown so far; the search needs replication, readiness, and peer_listen in a fleet\n"
+        ),
+        found if number(&found["topic_count"]) + number(&found["group_count"]) == 0 => String::new(),
+        found => traffic::direct(&label, found),
+    };
+    all.filter(|(_, of)| named.is_none_or(|named| named == *of)).map(words).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::remaining;
+    use serde_json::json;
+
+    #[test]
+    fn a_chain_that_was_not_searched_may_have_direct_clients() {
+        let nobody = json!({ "topic_count": 0, "group_count": 0 });
+        let further = json!([{ "name": "clear", "direct": nobody }, { "name": "blind" }]);
+        let main = json!({ "name": "main", "direct": nobody, "further_chains": further });
+
+        assert!(remaining(&main, None).starts_with("main/blind: direct clients are unknown"));
+        assert_eq!(remaining(&main, Some("clear")), "");
+    }
+}
