@@ -23,6 +23,11 @@ fn a_cluster_that_was_lost_amid_a_clean_copy_gets_its_retention_back() {
 }
 
 #[test]
+fn a_table_can_get_its_clean_copy_after_a_loss_has_ended_the_first_attempt() {
+    simulate("--case clean-copy-and-a-forced-switch --seed 100");
+}
+
+#[test]
 #[ignore = "needs minutes"]
 fn no_forced_switch_lets_a_clean_copy_lose_or_double_a_record() {
     simulate("--case clean-copy-and-a-forced-switch --seeds 0..200");
