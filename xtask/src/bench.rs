@@ -8,9 +8,15 @@ use crate::command::pass_on;
 pub(crate) const RUN: &str = "run --quiet --locked --profile dist --package pointsman-testkit --no-default-features --features bench --bin bench";
 /// The load of `--replication` comes from Java clients, so it needs their drivers and no optimised build.
 const REPLICATION: &str = "run --quiet --locked --package pointsman-testkit --no-default-features --features bench,drills --bin bench";
+/// `--estate` needs the launchers of the drills, and has its client and the sandbox in its own process.
+const ESTATE: &str = "run --quiet --locked --profile dist --package pointsman-testkit --no-default-features --features bench,drills --bin bench";
 
 /// Passes everything on to the benchmark.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
-    let is_replication = args.first().is_some_and(|first| first == "--replication");
-    pass_on("bench", if is_replication { REPLICATION } else { RUN }, args)
+    let cargo = match args.first().map(String::as_str) {
+        Some("--replication") => REPLICATION,
+        Some("--estate") => ESTATE,
+        _ => RUN,
+    };
+    pass_on("bench", cargo, args)
 }

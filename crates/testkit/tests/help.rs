@@ -22,6 +22,8 @@ fn every_help_is_printed_and_exits_with_0() {
         (env!("CARGO_BIN_EXE_bench"), &[]),
         #[cfg(feature = "bench")]
         (env!("CARGO_BIN_EXE_bench"), &["--replication"]),
+        #[cfg(feature = "bench")]
+        (env!("CARGO_BIN_EXE_bench"), &["--estate"]),
         #[cfg(feature = "fuzz")]
         (env!("CARGO_BIN_EXE_fuzz"), &[]),
     ];

@@ -59,6 +59,8 @@ pub fn main(args: &[String]) -> Result<(), String> {
         Some((first, rest)) if first == "floor" => floor::main(rest),
         #[cfg(feature = "drills")]
         Some((first, rest)) if first == "--replication" => replication::main(rest),
+        #[cfg(feature = "drills")]
+        Some((first, rest)) if first == "--estate" => replication::estate::main(rest),
         _ if help::answered(args, options::USAGE) => Ok(()),
         _ => Options::parse(args).and_then(|options| run(&options)),
     }

@@ -21,6 +21,7 @@ cargo xtask bench [options]
   --migrated            what a migrated topic costs the other topics of its mesh: ten rounds of 1 s (about 1 minute)
   --one-log             what positions: one_log costs, in the first term and after a switch: 15 rounds of 1 s (about 3 minutes)
   --replication         as the first option: the copy beside MirrorMaker 2, on real Kafka. --replication --help lists its options
+  --estate              as the first option: what quiet partitions and idle groups cost. --estate --help lists its options
   --traffic             what usage, limits, breakers, policies, advice and zones cost in CPU time and memory: 18 rounds of 1 s
   --scale               cost and memory against clusters, partitions, connections, chains and routes, as a table and as curves,
                         and 10,000 clients that reconnect at once: three rounds of 0.5 s; with --quick one, of the ends of each curve
@@ -380,9 +381,10 @@ mod tests {
     #[test]
     fn the_options_that_the_documentation_names_exist() {
         for command in crate::docs::commands().unwrap() {
-            // `--replication` has a parser of its own, with the same test.
+            // `--replication` and `--estate` have parsers of their own, with the same test.
             if let Some(args) = command.line.strip_prefix("cargo xtask bench")
                 && !args.starts_with(" --replication")
+                && !args.starts_with(" --estate")
             {
                 parse(args).unwrap_or_else(|e| panic!("{}: {e}", command.place));
             }

@@ -64,7 +64,8 @@ pub(super) fn reset_peak(pid: u32) {
     }
 }
 
-fn of_one(pid: u32) -> Result<Usage, String> {
+/// Without its children.
+pub(super) fn of_one(pid: u32) -> Result<Usage, String> {
     let read =
         |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}")).map_err(|e| format!("{pid}: {e}"));
     let (user, system) = times(&read("stat")?).ok_or_else(|| format!("/proc/{pid}/stat: not understood"))?;
@@ -136,6 +137,14 @@ fn field(status: &str, name: &str) -> Option<u64> {
 fn switches(status: &str) -> u64 {
     let count = |name| field(status, name).unwrap_or(0);
     count("voluntary_ctxt_switches") + count("nonvoluntary_ctxt_switches")
+}
+
+/// The bytes that all processes have sent over the loopback interface, with the headers of their packets.
+#[cfg(feature = "drills")]
+pub(super) fn loopback_bytes() -> Result<u64, String> {
+    let table = fs::read_to_string("/proc/net/dev").map_err(|e| format!("/proc/net/dev: {e}"))?;
+    let bytes = table.lines().find_map(|line| field(line.trim_start(), "lo"));
+    bytes.ok_or_else(|| "/proc/net/dev lacks the interface lo".to_owned())
 }
 
 /// The machine in one line: processor, cores, memory, kernel, congestion control.

@@ -1,12 +1,15 @@
 //! A tuned MirrorMaker 2. Unlike the other JVMs of the tests, it has the optimising compiler and the collector of Kafka's start script.
 
 use std::fs::File;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::cache;
 use crate::drill::replication::stage::Stage;
+use crate::kafka::{Cluster, Kafka};
 use crate::process::{Process, java_files};
 
+pub(super) const LOG: &str = "mirrormaker.log";
 const JVM: [&str; 5] = ["-Xms256m", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:-UsePerfData"];
 const PROPERTIES: &str = "\
 clusters=primary,secondary
@@ -38,18 +41,33 @@ const INTERNAL: [&str; 6] = [
 
 /// Does not wait for its start.
 pub(super) fn start(stage: &Stage, topic: &str) -> Result<Process, String> {
+    start_on(&stage.kafka, &stage.clusters, &stage.dir, topic, "")
+}
+
+/// `topics` is a pattern. The lines of `properties` replace the usual ones.
+pub(super) fn start_on(
+    kafka: &Kafka,
+    clusters: &[Cluster; 2],
+    dir: &Path,
+    topics: &str,
+    properties: &str,
+) -> Result<Process, String> {
     let servers =
-        stage.clusters.each_ref().map(|of| format!("{}.bootstrap.servers={}\n", of.name(), of.bootstrap()));
-    let replicas = INTERNAL.map(|name| format!("{name}.replication.factor={}\n", stage.brokers().len()));
-    let (config, log) = (stage.dir.join("mirrormaker.properties"), stage.dir.join("mirrormaker.log"));
+        clusters.each_ref().map(|of| format!("{}.bootstrap.servers={}\n", of.name(), of.bootstrap()));
+    let replicas = INTERNAL.map(|name| format!("{name}.replication.factor={}\n", clusters[0].size()));
+    let (config, log) = (dir.join("mirrormaker.properties"), dir.join(LOG));
     cache::write(
         &config,
-        &format!("{PROPERTIES}{}{}primary->secondary.topics={topic}\n", servers.concat(), replicas.concat()),
+        &format!(
+            "{PROPERTIES}{}{}primary->secondary.topics={topics}\n{properties}",
+            servers.concat(),
+            replicas.concat()
+        ),
     )?;
     let files = File::create(&log).and_then(|file| Ok((file.try_clone()?, file)));
     let (output, errors) = files.map_err(|e| format!("{}: {e}", log.display()))?;
     let mut java = Command::new("java");
-    java.args(JVM).arg(java_files()).args(["-cp", stage.kafka.class_path()]);
+    java.args(JVM).arg(java_files()).args(["-cp", kafka.class_path()]);
     java.arg("org.apache.kafka.connect.mirror.MirrorMaker").arg(config);
     Process::spawn("MirrorMaker", java.stdin(Stdio::null()).stdout(output).stderr(errors))
 }

@@ -4,6 +4,7 @@
 
 mod beside;
 mod distance;
+pub(super) mod estate;
 mod failover;
 mod first_copy;
 mod groups;

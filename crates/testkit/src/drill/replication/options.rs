@@ -104,7 +104,7 @@ pub(crate) fn choose<T: Copy>(option: &str, list: &str, known: &[(&str, T)]) -> 
     list.split(',').map(|word| choose_one(option, word, known)).collect()
 }
 
-fn choose_one<T: Copy>(option: &str, word: &str, known: &[(&str, T)]) -> Result<T, String> {
+pub(crate) fn choose_one<T: Copy>(option: &str, word: &str, known: &[(&str, T)]) -> Result<T, String> {
     known.iter().find(|(name, _)| *name == word).map(|(_, value)| *value).ok_or_else(|| {
         let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
         format!("{option}: expected one of {}, got {word:?}", names.join(", "))

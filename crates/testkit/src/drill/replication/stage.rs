@@ -1,7 +1,7 @@
 //! Two clusters, and one Pointsman or a fleet with peers that replicates between them.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
@@ -45,6 +45,16 @@ pub(crate) struct Stage {
     pub(crate) binary: PathBuf,
     ports: Vec<u16>,
     admins: Vec<SocketAddr>,
+}
+
+/// What the configurations of all instances have in common.
+pub(crate) struct Layout<'a> {
+    pub(crate) dir: &'a Path,
+    /// Empty: there is one instance, with a state file.
+    pub(crate) etcd: &'a [Etcd],
+    pub(crate) servers: &'a [Vec<SocketAddr>; 2],
+    /// For clients.
+    pub(crate) ports: &'a [u16],
 }
 
 impl Stage {
@@ -107,8 +117,9 @@ impl Stage {
     /// Replaces all instances, with these keys of the virtual cluster. The stored state stays.
     pub(crate) fn start_pointsman(&mut self, keys: &str) -> Result<(), String> {
         self.stop_pointsman()?;
+        let layout = Layout { dir: &self.dir, etcd: &self.etcd, servers: &self.servers, ports: &self.ports };
         for (&admin, number) in self.admins.iter().zip(0..) {
-            let config = self.config(number, admin, keys);
+            let config = layout.config(number, admin, keys);
             self.instances.push(Instance::start(&self.binary, &self.dir, admin, &config)?);
         }
         self.wait_active(0).and_then(|()| self.wait_quorum()).and_then(|()| self.wait_peers())
@@ -238,20 +249,23 @@ impl Stage {
             .map_err(|why| format!("{why}\n{}", last_lines(&instance.log(), 5)))
         })
     }
+}
 
-    fn config(&self, number: u8, admin: SocketAddr, keys: &str) -> String {
+impl Layout<'_> {
+    /// `keys`: those of the virtual cluster.
+    pub(crate) fn config(&self, number: u8, admin: SocketAddr, keys: &str) -> String {
         let state = match self.etcd.is_empty() {
             true => format!("{{ file: '{}' }}", self.dir.join("state.json").display()),
             false => {
                 let keys = format!("on_state_loss: fence, peer_listen: {}:{}", admin.ip(), admin.port() + 1);
-                fleet::state(&self.etcd, fleet::host(number), &keys)
+                fleet::state(self.etcd, fleet::host(number), &keys)
             }
         };
         // A busy machine must not count as an outage. Killed brokers refuse connections at once.
         let cluster = |(name, servers)| {
             format!("  {name}: {{ bootstrap_servers: {servers:?}, health: {{ timeout: 20s }} }}\n")
         };
-        let clusters: String = NAMES.iter().zip(&self.servers).map(cluster).collect();
+        let clusters: String = NAMES.iter().zip(self.servers).map(cluster).collect();
         let listen = format!("{}:{}-{}", admin.ip(), self.ports[0], self.ports[self.ports.len() - 1]);
         format!(
             "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  \

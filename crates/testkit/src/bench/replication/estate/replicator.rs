@@ -1,0 +1,149 @@
+//! A running subject: one Pointsman, a fleet with peers, or MirrorMaker 2.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::super::mirrormaker;
+use super::clusters::{Clusters, PREFIX};
+use super::options::{Mode, Options, Subject};
+use crate::drill::replication::stage::{Layout, REPLICATED, SYNCHRONOUS};
+use crate::etcd::Etcd;
+use crate::fleet::{self, Instance};
+use crate::kafka::free_ports;
+use crate::partitions::check_settled;
+use crate::process::{Process, last_lines, run_dir, wait_for};
+use crate::{build, tools};
+
+/// No answer can leave without the standby, and flatter a figure.
+const REFUSE: &str = "copy: { synchronous: { timeout: 20s, without_standby: refuse } }";
+/// MirrorMaker gets Pointsman's job: it also copies commits and settings, at its default intervals.
+const MIRRORMAKER: &str = "\
+replication.factor=1
+emit.checkpoints.enabled=true
+sync.group.offsets.enabled=true
+sync.topic.configs.enabled=true
+";
+/// A status of many partitions is work for the subject.
+const POLL_PAUSE: Duration = Duration::from_millis(400);
+
+pub(super) struct Replicator {
+    mode: Mode,
+    /// When its first process started.
+    pub(super) started: Instant,
+    /// Empty with MirrorMaker.
+    instances: Vec<Instance>,
+    mirrormaker: Option<Process>,
+    etcd: Vec<Etcd>,
+    /// Where each instance serves clients. With MirrorMaker, they use the primary.
+    pub(super) entrances: Vec<SocketAddr>,
+    dir: PathBuf,
+}
+
+impl Replicator {
+    /// It has no state of an earlier subject. Does not wait for its start.
+    pub(super) fn start(options: &Options, clusters: &Clusters, subject: &Subject) -> Result<Self, String> {
+        let ports = free_ports(3)?;
+        let dir = run_dir().join(format!("estate-{}", ports[0]));
+        std::fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
+        let mut own = Self {
+            mode: subject.mode,
+            started: Instant::now(),
+            instances: Vec::new(),
+            mirrormaker: None,
+            etcd: Vec::new(),
+            entrances: Vec::new(),
+            dir,
+        };
+        let keys = match subject.mode {
+            Mode::Asynchronous => REPLICATED.to_owned(),
+            Mode::Synchronous => format!("{SYNCHRONOUS}, {REFUSE}"),
+            Mode::MirrorMaker => return own.start_mirrormaker(clusters).map(|()| own),
+        };
+        let binary = subject.beside.clone().or_else(|| options.binary.clone());
+        let binary = binary.map_or_else(build::pointsman, Ok)?;
+        own.start_instances(options.instances, &binary, clusters, &ports, &keys).map(|()| own)
+    }
+
+    fn start_mirrormaker(&mut self, clusters: &Clusters) -> Result<(), String> {
+        let (kafka, brokers) = clusters.kafka().ok_or("MirrorMaker needs Apache Kafka")?;
+        let topics = format!("{PREFIX}.*");
+        self.mirrormaker = Some(mirrormaker::start_on(kafka, brokers, &self.dir, &topics, MIRRORMAKER)?);
+        self.entrances.push(clusters.addresses()[0]);
+        Ok(())
+    }
+
+    fn start_instances(
+        &mut self,
+        count: u8,
+        binary: &Path,
+        clusters: &Clusters,
+        ports: &[u16],
+        keys: &str,
+    ) -> Result<(), String> {
+        if count > 1 {
+            self.etcd = Etcd::cluster(&tools::etcd()?, 1)?;
+        }
+        // The port after the admin API's is for peers.
+        let (admin, servers) = (free_ports(2)?[0], clusters.addresses().map(|address| vec![address]));
+        let layout = Layout { dir: &self.dir, etcd: &self.etcd, servers: &servers, ports };
+        self.started = Instant::now();
+        for number in 0..count {
+            let host = if count > 1 { fleet::host(number) } else { Ipv4Addr::LOCALHOST };
+            let admin = SocketAddr::from((host, admin));
+            let config = layout.config(number, admin, keys);
+            self.instances.push(Instance::start(binary, &self.dir, admin, &config)?);
+            self.entrances.push((host, ports[0]).into());
+        }
+        Ok(())
+    }
+
+    /// Waits until each instance reports a standby that is ready and has the commits, and with `synchronous` is in sync.
+    pub(super) fn wait_ready(&self, patience: Duration) -> Result<(), String> {
+        self.instances.iter().try_for_each(|instance| {
+            wait_for(patience, || self.check_ready(instance).inspect_err(|_| std::thread::sleep(POLL_PAUSE)))
+        })
+    }
+
+    fn check_ready(&self, instance: &Instance) -> Result<(), String> {
+        let status = instance.get("/v1/status")?;
+        if !self.etcd.is_empty() {
+            check_settled(&status)?;
+        }
+        let synchronous = &status["virtual_clusters"][0]["one_log"]["synchronous"];
+        if self.mode == Mode::Synchronous && synchronous["protected"] != true {
+            return Err(format!("the chain is not protected: {:.500}", synchronous.to_string()));
+        }
+        let report = instance.get("/v1/virtual-clusters/main/replication")?;
+        let (ready, age) = (&report["standbys"][0]["ready"], &report["standbys"][0]["commits_age_seconds"]);
+        match *ready == true && age.is_u64() {
+            true => Ok(()),
+            false => Err(format!("the standby has ready: {ready}, and commits_age_seconds: {age}")),
+        }
+    }
+
+    pub(super) fn pids(&self) -> Vec<u32> {
+        let instances = self.instances.iter().map(|instance| &instance.process);
+        instances.chain(&self.mirrormaker).map(Process::id).collect()
+    }
+
+    /// Whether the instance at each entrance leads a fleet.
+    pub(super) fn leaders(&self) -> Vec<bool> {
+        let leads = |at| !self.etcd.is_empty() && self.instances.get(at).is_some_and(Instance::leads);
+        (0..self.entrances.len()).map(leads).collect()
+    }
+
+    /// Adds the ends of its logs to an error. The files do not outlast the run.
+    pub(super) fn explain(&self, why: &str) -> String {
+        let mirrormaker = std::fs::read_to_string(self.dir.join(mirrormaker::LOG));
+        let logs = self.instances.iter().map(Instance::log).chain(mirrormaker);
+        logs.fold(why.to_owned(), |all, log| format!("{all}\n{}", last_lines(&log, 5)))
+    }
+
+    /// Fails for a bad response or a panic in a log.
+    pub(super) fn stop(mut self) -> Result<(), String> {
+        self.mirrormaker.iter_mut().for_each(Process::kill);
+        let faults = Vec::from_iter(self.instances.iter_mut().filter_map(fleet::kill_and_check));
+        faults.into_iter().next().map_or(Ok(()), Err)
+    }
+}
