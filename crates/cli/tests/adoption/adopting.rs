@@ -16,10 +16,7 @@ pub(super) fn install(site: &mut Site, guide: &Guide) {
     // This etcd has neither TLS nor users.
     let etcd_login = " --etcd-ca-file etcd-ca.pem --etcd-user pointsman --etcd-password-file etcd-password";
     guide.step("pointsman init").with(etcd_login, "").exits(site, &[0, 3]);
-    for words in ["pointsman rights", "rights.sh primary", "rights.sh secondary"] {
-        guide.step(words).run(site);
-    }
-    guide.step("pointsman check").retry(site);
+    guide.step("pointsman rights").run(site);
     site.order(&format!("await_compaction {}", site.direct(PRIMARY)));
     site.start_fleet(guide);
     guide.step("failover hold").retry(site);
@@ -59,7 +56,6 @@ pub(super) fn move_applications(site: &Site, guide: &Guide) {
 
 pub(super) fn allow_failover(site: &Site, guide: &Guide) {
     guide.step("failover resume").run(site);
-    guide.step("readiness").retry(site);
 }
 
 pub(super) fn switch(site: &Site, guide: &Guide) {

@@ -13,7 +13,7 @@ pub(super) fn replace_primary(site: &mut Site, guide: &Guide) {
     site.order(&format!("start {} {WRITERS}", site.proxied(1)));
     assert_sound(site, &[]);
     site.set_failover(guide, "failback: manual");
-    Guide::open("guide/adopting").step("failover resume").run(site);
+    Guide::open("guide/adopting").step("failover resume").with(" --wait 15m", "").run(site);
 
     let primary = &mut site.clusters[PRIMARY];
     primary.replace().and_then(|()| primary.wait_ready()).expect("an empty cluster");

@@ -5,10 +5,8 @@ use super::{Guide, LIMIT, PRIMARY, Site, WRITERS, assert_sound};
 /// Gives the active cluster its users and ACLs. Returns the report of the dry run.
 pub(super) fn prepare(site: &Site, guide: &Guide, active: usize) -> String {
     let broker = if active == PRIMARY { "kafka-a0" } else { "kafka-b0" };
-    guide.step("failover hold").run(site);
-    guide.step("--dry-run").exits(site, &[1]);
-    guide.step("acls export").run(site);
-    guide.step("sh acls.sh").with("kafka-b0", broker).run(site);
+    assert!(guide.step("failover hold").run(site).contains("needs copy"));
+    guide.step("acls export").with("kafka-b0", broker).run(site);
     for user in ["billing", "eve"] {
         guide.step("kafka-configs.sh").with("kafka-b0", broker).with("billing", user).run(site);
     }

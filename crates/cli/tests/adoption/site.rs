@@ -40,7 +40,7 @@ impl Site {
     /// Only the primary has topics, ACLs and the users of applications. `None`: the test is skipped.
     pub(super) fn start(test: &str, primary: Release) -> Option<Self> {
         let (kafka, etcd, directory) = (kafka_or_skip(test)?, etcd_or_skip(test)?, Scratch::new());
-        write_files(&directory.0, &kafka);
+        write_files(&directory.0);
         let applications = Applications::start(&directory.0).map_err(|why| skipped(test, &why)).ok()?;
         let mut clusters = [("primary", primary), ("secondary", Release::Current)].map(|(name, release)| {
             Cluster::spawn(&kafka.release(release).expect("Kafka"), spec(name, &directory.0))
@@ -50,6 +50,7 @@ impl Site {
             cluster.wait_ready().expect("a cluster");
             applications.order(&format!("add_users {} pointsman", cluster.bootstrap()));
         }
+        write_tools(&directory.0, &kafka, &clusters);
         applications.order(&format!("furnish {}", clusters[PRIMARY].bootstrap()));
         let (ports, begun) = (free_ports(2).expect("ports"), Instant::now());
         Some(Self { applications, instances: Vec::new(), clusters, etcd, ports, begun, directory })
@@ -95,10 +96,7 @@ impl Site {
             .replace("certs/proxy", "certs/127.0.0.1")
             .replace("etcd-1:2379,etcd-2:2379,etcd-3:2379", &self.etcd.address());
         for (cluster, name) in [(PRIMARY, "kafka-a0:9093"), (SECONDARY, "kafka-b0:9093")] {
-            // The super user has a listener of its own.
-            let is_admin = line.contains("admin.properties");
-            let address = if is_admin { self.clusters[cluster].bootstrap() } else { self.direct(cluster) };
-            line = line.replace(name, &address);
+            line = line.replace(name, &self.direct(cluster));
         }
         line
     }
@@ -183,18 +181,25 @@ fn spec(name: &str, directory: &Path) -> ClusterSpec {
     }
 }
 
-/// The programs and files that the guides expect.
-fn write_files(directory: &Path, kafka: &Kafka) {
-    let write = |name: &str, text: &str| fs::write(directory.join(name), text).expect("a file");
-    symlink(BINARY, directory.join("pointsman")).expect("a link");
+/// Kafka's tools. They run as the super user, who has a listener of its own.
+fn write_tools(directory: &Path, kafka: &Kafka, clusters: &[Cluster]) {
+    let redirect = |of: &Cluster| format!("set -- \"${{@/{}/{}}}\"\n", of.guarded(SCRAM)[0], of.bootstrap());
+    let redirects = String::from_iter(clusters.iter().map(redirect));
     for (name, class) in [
         ("kafka-acls.sh", "org.apache.kafka.tools.AclCommand"),
         ("kafka-configs.sh", "kafka.admin.ConfigCommand"),
     ] {
         let args = Vec::from_iter(kafka.tool(class).get_args().map(|arg| format!("'{}'", arg.display())));
-        write(name, &format!("#!/bin/sh\nexec java {} \"$@\" >/dev/null\n", args.join(" ")));
+        let script = format!("#!/bin/bash\n{redirects}exec java {} \"$@\" >/dev/null\n", args.join(" "));
+        fs::write(directory.join(name), script).expect("a file");
         fs::set_permissions(directory.join(name), PermissionsExt::from_mode(0o755)).expect("a program");
     }
+}
+
+/// The other programs and files that the guides expect.
+fn write_files(directory: &Path) {
+    let write = |name: &str, text: &str| fs::write(directory.join(name), text).expect("a file");
+    symlink(BINARY, directory.join("pointsman")).expect("a link");
     let certs = format!("certs --out certs --broker 127.0.0.1 --proxy {} --proxy {}", host(0), host(1));
     run(&certs, Command::new(BINARY).args(certs.split(' ')).current_dir(directory)).expect("certificates");
     let login = "security.protocol=SASL_SSL\nssl.ca.location=certs/ca.pem\nsasl.mechanism=SCRAM-SHA-512";
