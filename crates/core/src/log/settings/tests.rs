@@ -484,7 +484,7 @@ proptest! {
         next in 0..3_usize,
     ) {
         let mut chain = Chain::stock();
-        chain.clusters[0].set(CLEANUP_POLICY, Some("compact"));
+        chain.clusters.iter_mut().for_each(|cluster| cluster.set(CLEANUP_POLICY, Some("compact")));
         chain.settle_on(0);
         let restore = BTreeMap::from([(CLEANUP_POLICY.into(), Some("compact".into())), (RETENTION_MS.into(), None)]);
         for (active, compared) in steps {
