@@ -3,14 +3,19 @@
 use crate::error::Error;
 use std::io::{self, IsTerminal};
 
-/// Whether somebody can read a question and answer it. A script is never asked.
+/// Whether somebody can answer a question.
+pub(crate) fn can_answer() -> bool {
+    io::stdin().is_terminal()
+}
+
+/// Whether they also see all output. A script that takes the result of a command is not asked.
 pub(crate) fn is_attended() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal()
+    can_answer() && io::stdout().is_terminal() && io::stderr().is_terminal()
 }
 
 /// False without a terminal.
 pub(crate) fn is_confirmed(action: &str) -> bool {
-    io::stdin().is_terminal() && {
+    can_answer() && {
         eprint!("Type yes to {action}: ");
         io::stdin().lines().next().is_some_and(|line| line.is_ok_and(|line| line.trim() == "yes"))
     }

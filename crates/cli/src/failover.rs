@@ -4,7 +4,7 @@ mod direct;
 mod reports;
 
 use crate::{
-    args::{self, AdminArgs, Command, FailoverAction, FailoverArgs, ReadinessArgs},
+    args::{self, Command, FailoverAction, FailoverArgs, ReadinessArgs},
     error::Error,
     http::Server,
     leave, readiness,
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &FailoverArgs) -> Result<ExitCode, Error> {
         say(&format!("{label}: {done}\n"))?;
     }
     match args.action {
-        FailoverAction::Hold { report: true, .. } => report_for_leaving(&args.admin, name),
+        FailoverAction::Hold { report: true, .. } => report_for_leaving(&server, name),
         FailoverAction::Resume { wait: wait @ Some(_) } => {
             let (virtual_cluster, admin) = (Some(name), args.admin.clone());
             readiness::run_on(
@@ -60,14 +60,15 @@ pub(crate) fn run(args: &FailoverArgs) -> Result<ExitCode, Error> {
 }
 
 /// Unfit topics are no failure of the hold.
-fn report_for_leaving(admin: &AdminArgs, virtual_cluster: String) -> Result<ExitCode, Error> {
+fn report_for_leaving(server: &Server, virtual_cluster: String) -> Result<ExitCode, Error> {
     let Ok(Command::Leave(mut dry_run)) = args::parse(["leave", "--dry-run"].map(Into::into)) else {
         return Err(Error::Failed(
             "the hold is in force; run `pointsman leave --dry-run` for the report".into(),
         ));
     };
-    (dry_run.admin, dry_run.virtual_cluster) = (admin.clone(), Some(virtual_cluster));
-    leave::run(&dry_run).map_err(|why| format!("the hold is in force, but there is no report: {why}"))?;
+    dry_run.virtual_cluster = Some(virtual_cluster);
+    leave::run_on(server, &dry_run)
+        .map_err(|why| format!("the hold is in force, but there is no report: {why}"))?;
     Ok(ExitCode::SUCCESS)
 }
 

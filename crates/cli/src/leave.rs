@@ -45,12 +45,16 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
     if let Some(LeaveAction::Finish(args)) = &args.finish {
         return finish(args);
     }
-    let server = Server::new(&args.admin)?;
+    run_on(&Server::new(&args.admin)?, args)
+}
+
+/// A step that the running instances take.
+pub(crate) fn run_on(server: &Server, args: &LeaveArgs) -> Result<ExitCode, Error> {
     let path = format!(
         "/v1/virtual-clusters/{}/leave",
         encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?)
     );
-    if args.clean && !args.dry_run && !args.yes && confirm::is_attended() {
+    if args.clean && !args.dry_run && !args.yes && confirm::can_answer() {
         confirm::ask(CLEAN_PLAN, "begin")?;
     }
     let mut order = json!({
@@ -66,7 +70,7 @@ pub(crate) fn run(args: &LeaveArgs) -> Result<ExitCode, Error> {
             "The copy goes on if you interrupt this command. `pointsman status` shows it, and `leave --cancel` ends it sooner.",
         );
     }
-    let report = await_report(&server, &format!("{path}/{id}"), |report| {
+    let report = await_report(server, &format!("{path}/{id}"), |report| {
         format!(
             "{} topics are checked, {} records copied",
             list(&report["topics"]).len(),

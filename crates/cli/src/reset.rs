@@ -46,7 +46,11 @@ pub(crate) fn run(args: &ResetArgs) -> Result<ExitCode, Error> {
         dry_run["dry_run"] = true.into();
         let planned = post(&server, &path, &dry_run)?;
         let plan = if args.client_id.is_some() { client_page(&planned) } else { page(&planned) };
-        confirm::ask(plan.trim_end(), "reset")?;
+        let known = args
+            .id
+            .as_ref()
+            .map(|_| "\nIf this id was used before, the reset completes that earlier plan instead.");
+        confirm::ask(&format!("{}{}", plan.trim_end(), known.unwrap_or_default()), "reset")?;
     }
     if !args.dry_run {
         confirm::note(

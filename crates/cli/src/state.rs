@@ -26,9 +26,9 @@ fn export(config: &Config, runtime: &Runtime) -> Result<(), String> {
     let _in_runtime = runtime.enter();
     let stored = state::reader(config).and_then(|store| store.load()).map_err(|error| error.to_string())?;
     let stored = stored.ok_or("there is no state yet: Pointsman stores one when it runs")?;
-    let Export { text, damaged } = runtime.block_on(Export::new(&stored, &config.state))?;
-    for id in damaged {
-        eprintln!("pointsman: warning: failover report {id} is damaged, and is left out");
+    let Export { text, warnings } = runtime.block_on(Export::new(&stored, &config.state))?;
+    for warning in warnings {
+        eprintln!("pointsman: warning: {warning}");
     }
     std::io::stdout().write_all(text.as_bytes()).map_err(|error| format!("standard output: {error}"))
 }

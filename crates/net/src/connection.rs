@@ -105,8 +105,8 @@ pub(crate) struct Connection {
     spliced: bool,
     /// The client has closed its side. Until then its last requests are still delivered.
     linger_until: Option<Now>,
-    /// The client has closed its side while the session took no request.
-    has_left: bool,
+    /// How the client's stream ends behind `input`, if that was read while the session took no request.
+    end: Option<std::io::Error>,
     /// Since when each side accepts no more data.
     paused: Paused,
 }
@@ -162,7 +162,7 @@ impl Connection {
             splicing_to: None,
             spliced: false,
             linger_until: None,
-            has_left: false,
+            end: None,
             paused: Paused::default(),
         }
     }

@@ -141,7 +141,7 @@ pub(crate) struct SwitchArgs {
 ///
 /// `state` in the configuration says where it is. The reports of failovers move with it.
 ///
-/// Exit codes: 0 done, 1 nothing was changed, 2 wrong usage.
+/// Exit codes: 0 done, 1 the state is unchanged, 2 wrong usage.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pointsman state export -c old.yaml > state.json

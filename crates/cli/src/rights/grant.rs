@@ -22,10 +22,13 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Changes no cluster unless it can try all of them.
 pub(super) fn run(config: &Config, args: &RightsArgs) -> Result<ExitCode, Error> {
     let (_, summary) = check::check(args.config.path()?)?;
+    let is_wanted = |name: &str| args.cluster.is_empty() || args.cluster.iter().any(|wanted| wanted == name);
+    // Its error names the key that a missing principal needs.
+    let script = super::script(config, args.admin_tools, is_wanted)?;
     let mut clusters = BTreeMap::new();
     for cluster in &config.clusters {
         let name = split_cluster_name(&cluster.name).0;
-        if args.cluster.is_empty() || args.cluster.iter().any(|wanted| wanted == name) {
+        if is_wanted(name) {
             let servers = servers(cluster).map_err(|why| {
                 format!("nothing was granted, because {name} {why}: print the script, and run it yourself")
             })?;
@@ -35,7 +38,6 @@ pub(super) fn run(config: &Config, args: &RightsArgs) -> Result<ExitCode, Error>
     if let Some(name) = args.cluster.iter().find(|name| !clusters.contains_key(name.as_str())) {
         return Err(Error::Usage(format!("--cluster: there is no cluster {name:?}")));
     }
-    let script = super::script(config, args.admin_tools)?;
     for (name, servers) in &clusters {
         run_script(&script, Some(name), servers, args.command_config.as_deref())?;
         say(&format!("{name}: the rights are granted\n"))?;

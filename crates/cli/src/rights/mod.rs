@@ -26,15 +26,20 @@ case \"$1\" in
 
 pub(crate) fn run(args: &RightsArgs) -> Result<ExitCode, Error> {
     let config = reload::load(args.config.path()?).map_err(|error| error.to_string())?;
-    if args.grant { grant::run(&config, args) } else { crate::say(&script(&config, args.admin_tools)?) }
+    if args.grant {
+        grant::run(&config, args)
+    } else {
+        crate::say(&script(&config, args.admin_tools, |_| true)?)
+    }
 }
 
 /// Names of clusters have only letters, digits, `.`, `_` and `-`. All other text of the file is quoted, and never in a comment.
-fn script(config: &Config, admin_tools: bool) -> Result<String, String> {
+fn script(config: &Config, admin_tools: bool, is_wanted: impl Fn(&str) -> bool) -> Result<String, String> {
     let mut clusters = BTreeMap::<&str, Vec<&ClusterConfig>>::new();
     for cluster in &config.clusters {
         clusters.entry(split_cluster_name(&cluster.name).0).or_default().push(cluster);
     }
+    clusters.retain(|name, _| is_wanted(name));
     let mut script = HEAD.to_owned();
     for (name, renamings) in &clusters {
         script += &format!("'{name}')\n  shift\n{}  ;;\n", commands(config, name, renamings, admin_tools)?);

@@ -416,6 +416,7 @@ async fn while_the_former_cluster_is_down_producers_go_on_and_no_group_is_sent_p
     let waiting = std::thread::spawn(move || run(admin, "migrate back orders"));
     shows(&ground, "migrate status", "running");
     shows(&ground, "status", "a migration is running (back): 0 of 1 topics");
+    assert!(run(admin, "readiness").1.contains("a migration is running (back)"));
     expect(&ground, "migrate back orders", 1, "another migration is in progress");
     expect(&ground, "migrate cancel", 0, "cancelled");
     assert!(!run(admin, "status").1.contains("migration is running"));

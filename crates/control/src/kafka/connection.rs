@@ -30,6 +30,8 @@ use tokio::{
 };
 
 pub(crate) const CLIENT: &str = "pointsman";
+/// A connection that was not used for so long is replaced. Brokers close it after 10 minutes, and load balancers forget it after 4 or more.
+const UNUSED: Duration = Duration::from_mins(3);
 
 /// A connection to a broker.
 #[derive(Debug)]
@@ -47,6 +49,7 @@ pub(crate) struct Connection {
     renamer: Option<Box<Renamer>>,
     /// Requests whose responses were not read.
     in_flight: usize,
+    answered_at: Instant,
 }
 
 impl From<Opened> for Connection {
@@ -60,6 +63,7 @@ impl From<Opened> for Connection {
             api_versions: ApiVersions::default(),
             metadata_offset: None,
             in_flight: 0,
+            answered_at: Instant::now(),
             renamer: opened.renaming.map(|renaming| Box::new(Renamer::new(renaming))),
         }
     }
@@ -89,10 +93,10 @@ impl Connection {
         }
     }
 
-    /// Returns a kept connection. If its login expires soon, it logs in again first (KIP-368). `None`: there is none, or that failed.
+    /// Returns a kept connection. If its login expires soon, it logs in again first (KIP-368). `None`: there is none that works.
     pub(crate) async fn renew(kept: Option<Self>, dialer: &Dialer) -> Option<Self> {
         // A call may have failed, or may have been given up.
-        let kept = kept.filter(|kept| kept.in_flight == 0)?;
+        let kept = kept.filter(|kept| kept.in_flight == 0 && kept.answered_at.elapsed() < UNUSED)?;
         if kept.until.is_none_or(|until| Instant::now() < until) {
             return Some(kept);
         }
@@ -283,7 +287,7 @@ impl Connection {
                 return Err(CallError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
         }
-        self.in_flight = self.in_flight.saturating_sub(1);
+        (self.in_flight, self.answered_at) = (self.in_flight.saturating_sub(1), Instant::now());
         self.largest = self.largest.max(size);
         Ok(self.received.split().freeze())
     }

@@ -103,6 +103,12 @@ pub(super) const CLEAN_COPY: Kind = Kind {
     consequence: "Their clients wait, and the chain does not fail over.",
     remedy: "Wait for the copy. If it has failed, pointsman leave --clean --topic NAME goes on or says why it cannot.",
 };
+pub(super) const MIGRATION: Kind = Kind {
+    check: "topics",
+    severity: Warning,
+    consequence: "It may have to be repeated if one of its chains fails over meanwhile.",
+    remedy: "Follow it with pointsman migrate status, or run pointsman migrate cancel.",
+};
 pub(super) const HALF_COPY: Kind = Kind {
     check: "topics",
     severity: Blocker,

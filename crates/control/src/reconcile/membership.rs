@@ -73,7 +73,7 @@ pub(super) struct Fleet {
     pub(super) commands: Commands,
     pub(super) traffic: TrafficNotes,
     /// The orders to reload that this instance has given, and that wait for answers.
-    pub(super) reloads: Vec<super::fleet::reloads::Given>,
+    pub(super) reloads: Vec<super::reload_orders::Given>,
     pub(super) migrations: MigrationNotes,
 
     pub(super) figures: Figures,

@@ -46,6 +46,7 @@ mod peering;
 mod publish;
 mod reconciler;
 mod relay;
+mod reload_orders;
 mod replication;
 mod reroutes;
 mod routing_notes;

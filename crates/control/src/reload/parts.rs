@@ -33,6 +33,8 @@ fn canonical(path: &[&str], value: &Value) -> Option<String> {
     match value {
         _ if is_own(path) => None,
         Value::Null => None,
+        // The short form of `admin.listen`.
+        Value::String(_) if matches!(path, ["admin"]) => None,
         Value::Object(entries) => {
             let entry = |(key, value): (&String, &Value)| {
                 Some((key.clone(), canonical(&[path, &[key.as_str()]].concat(), value)?))
@@ -109,6 +111,7 @@ virtual_clusters:
             ("a:1, a:2", "a:2, a:1", ""),
             ("instance: one, decide: majority", "decide: majority", ""),
             ("admin: { listen: 127.0.0.1:9901 }", "# a comment", ""),
+            ("{ listen: 127.0.0.1:9901 }", "127.0.0.2:9901", ""),
             ("a:2", "b:2", "clusters.a"),
             ("  a:", "  b:", "clusters.b clusters.a"),
             ("majority", "leader", "state"),

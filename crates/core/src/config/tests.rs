@@ -409,7 +409,11 @@ fn docs_configuration_md_shows_a_valid_file_and_the_true_defaults() {
     let blocks = yaml_blocks(page);
     let [small, every_key, tls, passthrough] = blocks[..] else { panic!("expected four files") };
     let small = parse(small).expect("the page shows a valid file");
-    assert_eq!(small.virtual_clusters[0].replication, Replication::Asynchronous, "the first file strands no records");
+    assert_eq!(
+        small.virtual_clusters[0].replication,
+        Replication::Asynchronous,
+        "the first file strands no records"
+    );
     assert!(small.warnings().is_empty(), "{:?}", small.warnings());
 
     let mut shown = parse(every_key).expect("the page shows a valid file");

@@ -33,10 +33,10 @@ impl Session {
         HARMFUL_WHEN_LATE.contains(&ApiKey(key))
     }
 
-    /// The api key of the newest request, if it has no answer yet. Only that one can wait to be routed.
-    pub fn unanswered(&self) -> Option<i16> {
+    /// The api key of the request that waits to be routed. That is always the newest.
+    pub fn held(&self) -> Option<i16> {
         let newest = self.exchange_of(self.pipeline.ids().next_back()?)?;
-        (!newest.is_complete()).then_some(newest.rule.key.0)
+        (self.is_routing() && !newest.is_complete()).then_some(newest.rule.key.0)
     }
 
     /// Takes one complete request frame, size included.

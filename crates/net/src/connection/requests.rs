@@ -50,6 +50,10 @@ impl Connection {
             self.watch_client(cx);
             return false;
         }
+        if let Some(error) = self.end.take() {
+            self.client_failed(&error);
+            return true;
+        }
         let room = match self.session.is_receiving() {
             true if self.spliced => Room::Head,
             true => Room::Frame(0),
@@ -74,20 +78,29 @@ impl Connection {
 
     /// Reads a little ahead while the session takes no request, to learn whether the client still waits for the one that is held.
     fn watch_client(&mut self, cx: &mut Context<'_>) {
-        if self.session.accepts() || self.session.is_receiving() {
+        if self.session.accepts() || self.session.is_receiving() || self.draining {
             return;
         }
-        while !self.has_left && self.input.len() < limits::HEAD_CHUNK {
+        while self.end.is_none() && self.input.len() < self.read_ahead() {
             match self.reader.poll_read(&mut self.client, cx, &mut self.input, Room::Head) {
                 Poll::Pending => return,
                 Poll::Ready(Ok(n)) => self.shared.metrics.bytes_in.add(n as u64),
-                // The next regular read meets the end again.
-                Poll::Ready(Err(_)) => self.has_left = true,
+                Poll::Ready(Err(error)) => self.end = Some(error),
             }
         }
-        if self.has_left && self.session.unanswered().is_some_and(Session::is_harmful_when_late) {
+        if self.end.is_some() && self.session.held().is_some_and(Session::is_harmful_when_late) {
             self.drop_late_request();
         }
+    }
+
+    /// The end of the stream lies behind the next request, so one that would be dropped is read whole.
+    fn read_ahead(&self) -> usize {
+        let prefix = self
+            .input
+            .first_chunk::<4>()
+            .filter(|_| self.next_key().is_some_and(Session::is_harmful_when_late));
+        let largest = self.session.largest_request().min(limits::MAX_CONTROL_REQUEST);
+        prefix.and_then(|prefix| frame::frame_size(*prefix, largest).ok()).unwrap_or(0) + limits::HEAD_CHUNK
     }
 
     fn drop_late_request(&mut self) {
@@ -151,7 +164,7 @@ impl Connection {
             }
         };
         let Some(key) = self.next_key() else { return false };
-        if self.has_left && Session::is_harmful_when_late(key) {
+        if self.end.is_some() && Session::is_harmful_when_late(key) {
             self.drop_late_request();
             return false;
         }

@@ -52,13 +52,21 @@ async fn a_held_request_is_dropped_with_its_client_if_it_would_fence_the_next_on
     let join = Struct::new().with("GroupId", "group").with("GroupInstanceId", "static");
     let init = Struct::new().with("TransactionalId", "producer").with("ProducerId", -1_i64);
     let leave = Struct::new().with("GroupId", "group").with("MemberId", "member");
-    for (key, version, body, is_delivered) in
-        [(11_i16, 5_i16, join, false), (22, 3, init, false), (13, 1, leave, true)]
-    {
+    let large = join.clone().with("MemberId", "m".repeat(20_000).as_str());
+    for (behind_another, (key, version, body, is_delivered)) in [
+        (false, (11_i16, 5_i16, join, false)),
+        (false, (22, 3, init, false)),
+        (false, (13, 1, leave.clone(), true)),
+        (true, (11, 5, large, false)),
+    ] {
         let world = World::with_test_clock().await;
         let mut client = world.client().await;
 
-        client.write(&value::encode_request(key, version, 1, Some("client"), &body).expect("encodes")).await;
+        let encode = |key, version, body| {
+            value::encode_request(key, version, 1, Some("client"), body).expect("encodes")
+        };
+        let first = if behind_another { encode(13, 1, &leave) } else { Vec::new() };
+        client.write(&[first, encode(key, version, &body)].concat()).await;
         client.0.shutdown().await.expect("closes");
 
         client.drain().await;

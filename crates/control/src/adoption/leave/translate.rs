@@ -20,7 +20,7 @@ use pointsman_core::{
     limits::CLEAN_COPY_POSITIONS,
     log::{Entry, Stamp},
 };
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 /// A group continues behind as many copies as it has read originals.
 pub(super) async fn run(
@@ -40,16 +40,21 @@ pub(super) async fn run(
     }
     progress.is_replacing = true;
     job::advance(site, topic, progress).await?;
+    let mut repeating = BTreeSet::new();
     for ((log, copy), known) in copies.iter().zip(all) {
+        // A group is seen at the start of the log if it stands before it, and this cluster may begin later than the one that has copied.
+        let is_former = progress::is_of_former_term(site, progress, log);
+        let start = if is_former { Some(site.offsets(log).await?.start) } else { None };
         for group in &groups {
             let Some(position) = group.positions.get(log) else { continue };
             let mut commit = position.direct.clone();
             if commit.offset <= copy.start {
                 let nearest = known.iter().rfind(|known| known.offset <= position.seen);
-                if nearest.is_none_or(|nearest| nearest.offset < position.seen) {
-                    tracing::warn!(group = ?group.name, %topic, partition = log.1, "after the switch the group can read records again");
+                let is_before_start = start.is_some_and(|start| commit.offset <= start);
+                let read = nearest.filter(|_| !is_before_start).map_or(0, |nearest| nearest.read);
+                if nearest.is_none_or(|nearest| (nearest.offset, nearest.read) != (position.seen, read)) {
+                    repeating.insert(&group.name);
                 }
-                let read = nearest.map_or(0, |nearest| nearest.read);
                 commit.offset = start_of(copy).saturating_add_unsigned(read).min(copy.end);
             }
             // Sessions show a group at the start of the log if its own record is deleted.
@@ -62,6 +67,9 @@ pub(super) async fn run(
                 site.chain.logs.note_missed(standby.id, &group.name, Some(log.clone()), Some(number));
             }
         }
+    }
+    for group in repeating {
+        site.warn(&format!("after the switch, group {group:?} can read records of topic {topic} again"));
     }
     retried!(site, check(site, topic, copies))
 }

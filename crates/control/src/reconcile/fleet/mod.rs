@@ -13,7 +13,7 @@ mod lockstep;
 mod peers;
 mod placements;
 mod reach;
-pub(super) mod reloads;
+mod reloads;
 mod rerouting;
 mod routing;
 mod usage;

@@ -17,8 +17,8 @@ use std::{fs, path::Path};
 pub struct Export {
     /// It is a valid state file.
     pub text: String,
-    /// The numbers of the reports that are damaged, and left out.
-    pub damaged: Vec<u64>,
+    /// Which reports are left out, and why.
+    pub warnings: Vec<String>,
 }
 
 /// The reports that belong to a state file.
@@ -35,23 +35,33 @@ impl Export {
     /// Adds the reports that are stored at `place` to its state.
     ///
     /// # Errors
-    /// They cannot be read, or the text would be too large for an import.
+    /// The state has no text. No fault of a report keeps it from being exported.
     pub async fn new(state: &State, place: &StateConfig) -> Result<Self, String> {
-        let (all, damaged) = Box::pin(read(place)).await?;
         let mut text = state.text().map_err(|error| error.to_string())?;
+        let without = |text, why: &str| Self {
+            text,
+            warnings: vec![format!("the failover reports are left out: {why}")],
+        };
+        let (all, damaged) = match Box::pin(read(place)).await {
+            Ok(read) => read,
+            Err(why) => return Ok(without(text, &why)),
+        };
         if !all.is_empty() {
             let reports = serde_json::to_string(&all).map_err(|error| error.to_string())?;
             // Inside a string no name can look like `BODY`.
-            text = text.replacen(
+            let whole = text.replacen(
                 BODY,
                 &format!("\n\"reports\":{},\n{BODY}", json!([reports, digest(&reports)])),
                 1,
             );
-            if text.len() > MAX_STATE {
-                return Err(format!("the state and its failover reports have more than {MAX_STATE} bytes"));
+            if whole.len() > MAX_STATE {
+                return Ok(without(text, &format!("with them the state has more than {MAX_STATE} bytes")));
             }
+            text = whole;
         }
-        Ok(Self { text, damaged })
+        let warnings =
+            damaged.iter().map(|id| format!("failover report {id} is damaged, and is left out")).collect();
+        Ok(Self { text, warnings })
     }
 }
 
