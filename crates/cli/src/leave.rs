@@ -37,6 +37,8 @@ const REMEDIES: [(&str, &str, &str); 4] = [
     ("groups", "blocked", "A blocked group: let it read on through Pointsman, or see to its unfit topics."),
 ];
 
+const ONLY_THESE_TOPICS: &str = "The state of a group concerns only these topics. Run `pointsman leave --group NAME` before you start it on the brokers.\n";
+
 const CLEAN_PLAN: &str = "A clean copy writes each topic again, moves its groups, and deletes the originals.\n\
     Meanwhile the topic is closed for clients and needs twice its disk, and the chain does not fail over.\n\
     Afterwards offsets that applications have stored outside Kafka are wrong.";
@@ -83,7 +85,8 @@ pub(crate) fn run_on(server: &Server, args: &LeaveArgs) -> Result<ExitCode, Erro
         None if args.cancel => say(
             "The copy ends with the partitions that it has begun. `pointsman status` shows the topic as closed until then.\n",
         )?,
-        None => say(&page(&report))?,
+        None if args.topic.is_empty() || list(&report["groups"]).is_empty() => say(&page(&report))?,
+        None => say(&(page(&report) + ONLY_THESE_TOPICS))?,
     };
     Ok(if report["state"] == "ready" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -142,7 +145,7 @@ fn state_fault(error: StateError) -> String {
     match error {
         StateError::InUse { holder, .. }
         | StateError::Etcd(EtcdError { problem: EtcdProblem::InUse(holder), .. }) => {
-            format!("the state is in use by {holder}: all instances must be stopped first")
+            format!("all instances must be stopped first, with SIGTERM. The state is in use by {holder}")
         }
         StateError::Etcd(EtcdError { prefix, problem: EtcdProblem::OtherFleet(difference) }) => format!(
             "the state in etcd under {prefix} is that of another fleet: {difference}. Run this with the file of an instance"
@@ -224,7 +227,10 @@ async fn remove(config: &Config, state: &State, args: &FinishArgs) -> Result<Exi
             ))?;
         }
     }
-    say("Pointsman is removed from the clusters. You can delete its state and its user.\n")
+    say(
+        "Pointsman's topics, groups and settings are removed. Its state, its user, and that user's ACLs and quotas remain.\n\
+         Next: run `pointsman rights --revoke` with this file, and delete the others.\n",
+    )
 }
 
 /// Also if it has served last, and no cluster has taken over.

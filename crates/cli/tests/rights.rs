@@ -113,6 +113,13 @@ async fn a_grant_runs_the_script_for_each_cluster_and_then_checks_them() {
         ("echo", "rights -c p.yaml --grant", 0, vec![call(&a), call(&b), "ok: p.yaml".into()], "#!"),
         ("echo", "rights -c p.yaml --grant --cluster b", 0, vec![call(&b)], "a: the rights"),
         ("echo", "rights -c p.yaml --grant --cluster c", 2, vec!["no cluster".into()], "--add"),
+        (
+            "echo",
+            "rights -c p.yaml --revoke",
+            0,
+            vec![call(&b).replace("--add", "--remove --force")],
+            "--add",
+        ),
         ("echo", "rights -c open.yaml --grant", 1, vec!["b has no login".into()], "--add"),
         ("false", "rights -c p.yaml --grant", 1, vec![format!("has failed for {a}")], "granted"),
         (

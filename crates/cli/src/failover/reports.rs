@@ -60,6 +60,11 @@ fn list_page(answer: &Value, chain: Option<&str>) -> String {
         for fate in ["lost", "missing", "late", "discarded"] {
             row[fate] = report[format!("{fate}_records")].clone();
         }
+        if number(&report["uncertain_partitions"]) > 0 {
+            for fate in ["lost", "missing"] {
+                row[fate] = format!("at least {}", row[fate]).into();
+            }
+        }
         row["time"] = time(&report["at_ms"]).into();
         row["state"] = if report["closed"].is_null() { "open" } else { "closed" }.into();
         row
@@ -110,6 +115,9 @@ fn report_page(report: &Value) -> String {
     }
     let fates = FATES.iter().filter(|(fate, _)| ranges.iter().any(|range| range["fate"] == *fate));
     lines.extend(fates.map(|(fate, meaning)| format!("{fate}: {meaning}")));
+    if ranges.iter().any(|range| range["last_offset"].is_null()) {
+        lines.push("unknown: there may be no such record; look at the topic before you resend".into());
+    }
     let by_topic = report["producers"].as_object().into_iter().flatten();
     lines.extend(by_topic.map(|(topic, all)| format!("producers of {topic}: {}", producers(list(all)))));
     lines.extend(closed.is_null().then(|| next_step(report)));

@@ -20,7 +20,8 @@ use pointsman_core::{
     support::error::CLUSTER_AUTHORIZATION_FAILED,
 };
 
-const BY_HAND: &str = "add its super users and allow_everyone_if_no_acl_found to authorization yourself";
+const BY_HAND: &str =
+    "give ACLs there to applications that rely on super.users or allow.everyone.if.no.acl.found";
 const RIGHTS: &str = "each client may do all that Pointsman's user may";
 
 /// Returns a line for each thing that the user has to know. `acls_name`: for a new file.

@@ -1,4 +1,4 @@
-//! `pointsman rights --grant`: runs the script of rights for each cluster, and checks the result.
+//! `pointsman rights --grant` and `--revoke`: run the script of rights for each cluster.
 
 use crate::{args::RightsArgs, check, error::Error, say};
 use pointsman_core::{
@@ -30,7 +30,7 @@ pub(super) fn run(config: &Config, args: &RightsArgs) -> Result<ExitCode, Error>
         let name = split_cluster_name(&cluster.name).0;
         if is_wanted(name) {
             let servers = servers(cluster).map_err(|why| {
-                format!("nothing was granted, because {name} {why}: print the script, and run it yourself")
+                format!("nothing was changed, because {name} {why}: print the script, and run it yourself")
             })?;
             clusters.insert(name, servers);
         }
@@ -38,12 +38,25 @@ pub(super) fn run(config: &Config, args: &RightsArgs) -> Result<ExitCode, Error>
     if let Some(name) = args.cluster.iter().find(|name| !clusters.contains_key(name.as_str())) {
         return Err(Error::Usage(format!("--cluster: there is no cluster {name:?}")));
     }
+    let (script, done) = if args.revoke { (reversed(&script), "revoked") } else { (script, "granted") };
     for (name, servers) in &clusters {
         run_script(&script, Some(name), servers, args.command_config.as_deref())?;
-        say(&format!("{name}: the rights are granted\n"))?;
+        say(&format!("{name}: the rights are {done}\n"))?;
+    }
+    if args.revoke {
+        return Ok(ExitCode::SUCCESS);
     }
     say(&summary)?;
     check_live(config)
+}
+
+/// The script that removes what this one adds. In a command, that option comes before any text of the file.
+fn reversed(script: &str) -> String {
+    String::from_iter(
+        script
+            .split_inclusive('\n')
+            .map(|line| line.replacen("\"$@\" --add ", "\"$@\" --remove --force ", 1)),
+    )
 }
 
 /// The value of `--bootstrap-server`, or why an operator has to run the script.
@@ -79,7 +92,7 @@ pub(crate) fn run_script(
         .map_err(|error| format!("the script cannot be run: {error}"))?;
     status.success().then_some(()).ok_or_else(|| {
         format!(
-            "kafka-acls.sh has failed for {servers} ({status}), and some ACLs may be missing: fix the cause and repeat this. \
+            "kafka-acls.sh has failed for {servers} ({status}), and only some ACLs may have changed: fix the cause and repeat this. \
              KAFKA_ACLS names another program"
         )
     })

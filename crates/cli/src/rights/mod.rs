@@ -26,7 +26,7 @@ case \"$1\" in
 
 pub(crate) fn run(args: &RightsArgs) -> Result<ExitCode, Error> {
     let config = reload::load(args.config.path()?).map_err(|error| error.to_string())?;
-    if args.grant {
+    if args.grant || args.revoke {
         grant::run(&config, args)
     } else {
         crate::say(&script(&config, args.admin_tools, |_| true)?)

@@ -8,7 +8,7 @@ pub(super) fn prepare(site: &Site, guide: &Guide, active: usize) -> String {
     assert!(guide.step("failover hold").run(site).contains("needs copy"));
     guide.step("acls export").with("kafka-b0", broker).run(site);
     for user in ["billing", "eve"] {
-        guide.step("kafka-configs.sh").with("kafka-b0", broker).with("billing", user).run(site);
+        guide.step("--add-config").with("kafka-b0", broker).with("billing", user).run(site);
     }
     assert_sound(site, &[active]);
     guide.step("--group").with("billing", "audit").fails_with(site, "blocked");
@@ -57,6 +57,10 @@ pub(super) fn finish(site: &mut Site, guide: &Guide, active: usize) {
     for cluster in &site.clusters {
         site.order(&format!("assert_no_remains {}", cluster.bootstrap()));
     }
+    assert!(guide.step("--revoke").run(site).contains("secondary: the rights are revoked"));
+    let (code, printed) = site.shell("pointsman check -c pointsman.yaml --live");
+    assert_ne!(code, 0, "Pointsman's user still has its rights: {printed}");
+    guide.step("--delete-config").run(site);
     assert_sound(site, &[active]);
     site.order(&format!("stop {WRITERS}"));
     site.order(&format!("judge {}", site.direct(active)));

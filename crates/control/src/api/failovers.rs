@@ -206,7 +206,8 @@ fn csv_line(row: &Row, producers: &[Producer], more: usize) -> String {
         row.first_offset.to_string(),
         number(row.last_offset),
         number(row.last_possible_offset),
-        row.records.to_string(),
+        // Without a known record the count is unknown, and not 0.
+        row.last_offset.map(|_| row.records.to_string()).unwrap_or_default(),
         row.cluster_offset.to_string(),
         time(row.from_ms),
         time(Some(row.until_ms)),

@@ -119,7 +119,7 @@ pub(super) const LEFT_OUT: Kind = Kind {
     check: "standby",
     severity: Warning,
     consequence: "Consumers are not sent to the records that only it has.",
-    remedy: "Wait until it has had quorum for failover.hold.",
+    remedy: "Nothing to do: this ends when it has had quorum for 30 s, or for the time in the key failover.hold.",
 };
 pub(super) const REHEARSAL_FAILED: Kind = Kind {
     check: "rehearsal",
@@ -137,7 +137,7 @@ pub(super) const NO_QUORUM: Kind = Kind {
     check: "quorum",
     severity: Blocker,
     consequence: "It cannot take over.",
-    remedy: "Repair its brokers, or the network to them; pointsman status lists each.",
+    remedy: "Repair its brokers or the network to them, or replace the cluster; pointsman status lists each broker.",
 };
 pub(super) const UNHEALTHY: Kind = Kind {
     check: "brokers",

@@ -41,7 +41,9 @@ pub(super) fn of_fleet(fleet: &FleetStatus, standby: &Arc<str>) -> Vec<Finding> 
     }
     let others =
         fleet.instances.iter().filter(|of| of.name != fleet.instance && !of.cut_off_from.contains(standby));
-    let cut_off = others.filter(|of| of.clusters.get(standby) != Some(&Standing::Quorum));
+    // A cluster that nobody reaches has a finding of its own.
+    let is_reached = fleet.instances.iter().any(|of| of.clusters.get(standby) == Some(&Standing::Quorum));
+    let cut_off = others.filter(|of| is_reached && of.clusters.get(standby) != Some(&Standing::Quorum));
     let differing = fleet.instances.iter().filter(|of| !of.differs.is_empty());
     let found = [
         CUT_OFF.naming(

@@ -40,7 +40,7 @@ pub(super) async fn leave(space: &Space, own: PeerId) -> Result<(), Fault> {
 /// The members in words, for a process outside of the fleet; `None`: there are none.
 pub(in super::super) async fn holders(space: &Space) -> Result<Option<String>, Fault> {
     let words = format!(
-        "a fleet that may serve without etcd (if all of it has ended, delete the key {})",
+        "a fleet that may serve without etcd (only if none of its processes runs any more, delete the key {})",
         key(space)
     );
     Ok((!load(space).await?.0.is_empty()).then_some(words))
