@@ -58,8 +58,8 @@ pub(super) fn finish(site: &mut Site, guide: &Guide, active: usize) {
         site.order(&format!("assert_no_remains {}", cluster.bootstrap()));
     }
     assert!(guide.step("--revoke").run(site).contains("secondary: the rights are revoked"));
-    let (code, printed) = site.shell("pointsman check -c pointsman.yaml --live");
-    assert_ne!(code, 0, "Pointsman's user still has its rights: {printed}");
+    let (_, printed) = site.shell("pointsman check -c pointsman.yaml --live");
+    assert!(printed.contains("its user may not Describe the cluster"), "{printed}");
     guide.step("--delete-config").run(site);
     assert_sound(site, &[active]);
     site.order(&format!("stop {WRITERS}"));

@@ -47,6 +47,8 @@ struct Survey {
     former_topics: BTreeMap<Arc<str>, Result<bool, Fault>>,
     /// When the settings of each topic are compared next.
     compare_at: BTreeMap<Arc<str>, Now>,
+    /// The topics that were closed for a clean copy at the last look.
+    closed: Vec<Arc<str>>,
     /// The commits of scattered logs, once this round has needed them.
     entries: Option<Result<commits::Entries, Fault>>,
     settings_at: Now,
@@ -65,6 +67,7 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         unconfigured: BTreeMap::new(),
         former_topics: BTreeMap::new(),
         compare_at: BTreeMap::new(),
+        closed: Vec::new(),
         begun: Now::ZERO,
         settings_at: Now::ZERO,
 

@@ -45,6 +45,12 @@ impl Survey {
     /// Compares the topics that have waited longest. It needs no standby, because adaptations also end after a failover.
     pub(super) async fn compare_settings(&mut self) {
         let (link, view, now) = (self.link.clone(), self.link.view(), self.link.now());
+        let closed = std::mem::replace(&mut self.closed, view.published.closed.clone());
+        for opened in closed.iter().filter(|topic| !view.published.closed.contains(topic)) {
+            // The standby has the settings that the clean copy has lifted, and `leave finish` may follow at once.
+            self.compare_at.remove(opened);
+            self.settings_at = Now::ZERO;
+        }
         if now < self.settings_at || !view.up.contains(&link.source.id) {
             return;
         }
