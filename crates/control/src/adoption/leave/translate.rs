@@ -34,7 +34,7 @@ pub(super) async fn run(
     for (log, copy) in copies {
         let known = positions(site, progress, (log, copy), &groups).await?;
         progress::edit(progress, log, |of| {
-            of.positions = known[known.len().saturating_sub(limit)..].to_vec()
+            of.positions = known[known.len().saturating_sub(limit)..].to_vec();
         });
         all.push(known);
     }

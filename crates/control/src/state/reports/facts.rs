@@ -182,7 +182,7 @@ impl Change {
             }
             Self::Found(chain, found) => match &found.remains {
                 Remains::Late(records) | Remains::Discarded(records) => {
-                    add_records(all, chain, found, records)
+                    add_records(all, chain, found, records);
                 }
                 Remains::Short(end) => add_short_log(all, chain, found, *end),
             },

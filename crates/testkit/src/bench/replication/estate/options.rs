@@ -176,7 +176,8 @@ mod tests {
     fn the_options_that_the_documentation_names_exist() {
         let commands = crate::docs::commands().unwrap();
         let found = commands.iter().filter_map(|of| of.line.strip_prefix("cargo xtask bench --estate"));
-        assert!(found.map(|args| parse(args).unwrap()).count() > 0);
+        let parsed = Vec::from_iter(found.map(parse));
+        assert!(!parsed.is_empty() && parsed.iter().all(Result::is_ok));
     }
 
     #[test]
