@@ -48,10 +48,7 @@ impl Stage {
         // On sites a cluster can be cut off for long with the open original of a replayed transaction, which is no copy either.
         let held = if self.setup.sites.is_some() { committed_ids } else { ids };
         let all = self.clusters.values().flat_map(|cluster| held(cluster, &name));
-        // Each copy has a producer id. A stray write and its retry are two originals without one.
-        let with_id = written(|header| header.producer_id >= 0);
-        all.filter(|id| !seen.insert(id.clone()) && !only_delivered.contains(id) && with_id.contains(id))
-            .collect()
+        all.filter(|id| !seen.insert(id.clone()) && !only_delivered.contains(id)).collect()
     }
 
     /// The ids of a topic's records that each of these clusters has. The original of a delivered record does not count.
