@@ -24,14 +24,8 @@ pub(super) fn until_none(
 ) -> Result<(), Error> {
     let (begun, mut shown) = (Instant::now(), String::new());
     loop {
-        let status: Value = match server.get("/v1/status") {
-            // The instance may be restarting.
-            Err(_) if !shown.is_empty() && begun.elapsed() < limit => {
-                sleep(POLL);
-                continue;
-            }
-            answer => serde_json::from_str(&answer?).unwrap_or_default(),
-        };
+        // No retry: an instance that has just restarted has not seen the direct clients yet, and the hold would end.
+        let status: Value = serde_json::from_str(&server.get("/v1/status")?).unwrap_or_default();
         let own = list(&status["virtual_clusters"]).iter().find(|of| text(&of["name"]) == name);
         let left = remaining(own.ok_or_else(|| format!("there is no virtual cluster {name:?}"))?, chain);
         if left.is_empty() {
