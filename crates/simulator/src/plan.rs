@@ -175,6 +175,8 @@ pub(crate) enum Fault {
     KillBroker(Duration),
     /// The instance that leads the fleet when the step begins restarts.
     RestartLeader,
+    /// It is killed, and starts again.
+    CrashLeader,
     /// A further member joins each group. That is no event for the judge.
     Join,
 }

@@ -343,6 +343,7 @@ impl Play {
             }
             Fault::Restart { .. }
             | Fault::RestartLeader
+            | Fault::CrashLeader
             | Fault::Crash { .. }
             | Fault::Disk(_)
             | Fault::Pause { .. } => {

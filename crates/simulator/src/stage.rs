@@ -201,7 +201,9 @@ impl Stage {
                 self.machine.run_for(time);
                 self.restart_brokers(name)?;
             }
-            Fault::RestartLeader | Fault::Join => return Err(format!("{fault:?} names no server")),
+            Fault::RestartLeader | Fault::CrashLeader | Fault::Join => {
+                return Err(format!("{fault:?} names no server"));
+            }
         }
         Ok(())
     }

@@ -22,6 +22,8 @@ pub struct ChainSwitch {
     pub likely: BTreeMap<Arc<str>, usize>,
     /// Where the logs of `from` end, if they were polled after its last answer.
     pub exact: LogOffsets,
+    /// Where they ended at a read after the fence, if `from` has quorum. No client knows a later offset, but writes in flight may still get one.
+    pub fenced: LogOffsets,
     /// Where they ended at the last poll.
     pub polled: LogOffsets,
     /// Their [ceilings](crate::cluster::Growth::ceilings), as far as they are known.

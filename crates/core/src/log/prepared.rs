@@ -79,6 +79,7 @@ fn inputs<'a>(switch: &'a ChainSwitch, topic: &str) -> impl PartialEq + use<'a> 
         topics,
         likely,
         exact,
+        fenced,
         polled,
         ceilings,
         live,
@@ -106,7 +107,7 @@ fn inputs<'a>(switch: &'a ChainSwitch, topic: &str) -> impl PartialEq + use<'a> 
         [*is_replicated, *is_in_fleet, *has_overdue_copies, topics.is_some(), polled.is_empty()],
         topics.as_ref().unwrap_or(likely).get(topic),
         [copied, tables, maybe_tables, unprotected].map(|all| all.contains(topic)),
-        [exact, polled].map(row),
+        [exact, fenced, polled].map(row),
         (!switch.protects(topic)).then(|| row(ceilings)),
         [table_ends.as_ref().filter(|_| tables.contains(topic)), settled.as_ref()].map(|ends| ends.map(row)),
         Vec::from_iter(live),
@@ -119,7 +120,7 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    const FIELDS: usize = 23;
+    const FIELDS: usize = 24;
     const LOGS: [&str; 3] = ["0:0:0:", "0:1:0:5;6:0:0:", "0:0:0:|1/1//0:1:0:"];
 
     /// A failover of one partition. Each choice that is not 0 changes one thing.
@@ -145,6 +146,7 @@ mod tests {
             topics: (choices[8] != 1).then(|| [("t".into(), 1 + usize::from(choices[8]))].into()),
             likely: [("t".into(), 1 + usize::from(choices[9]))].into(),
             exact: offsets(10, -1),
+            fenced: offsets(23, -1),
             polled: offsets(11, 9),
             ceilings: offsets(22, 9),
             live: [(ClusterId(1), holding)].into(),
@@ -181,7 +183,7 @@ mod tests {
     proptest! {
         #[test]
         fn whatever_has_changed_since_the_logs_are_those_of_an_unprepared_switch(
-            expected in prop::array::uniform23(prop_oneof![3 => Just(0_u8), 1 => 1..3_u8]),
+            expected in prop::array::uniform24(prop_oneof![3 => Just(0_u8), 1 => 1..3_u8]),
         ) {
             let prepared = prepared(&[expected; 2]);
             for (at, choice) in (0..FIELDS).flat_map(|at| [0, 1, 2].map(|choice| (at, choice))) {

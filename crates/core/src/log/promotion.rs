@@ -89,10 +89,12 @@ impl ChainSwitch {
         let recovered =
             tail.filter(|_| is_in_sync && self.in_sync.as_ref().is_some_and(|copy| copy.has_journal()));
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
+        let fenced_end = self.fenced.get(topic, partition).map(|end| log.virtual_offset(BrokerOffset(end)));
+        let has_all_copies = fenced_end.is_some_and(|end| end <= shared);
+        let may_get_copies = (settled.is_none() || self.has_overdue_copies) && !has_all_copies;
         if (is_in_sync && (is_new || settled.is_some() || recovered.is_some())) || !Rule::Jump.holds() {
             first = shared.max(VirtualOffset(log.open().first));
-        } else if (settled.is_none() || self.has_overdue_copies) && target.open().is_some() && first > shared
-        {
+        } else if may_get_copies && target.open().is_some() && first > shared {
             first = GapMark::Screened.put_on(first.rounded_up());
         }
         if is_scattered {
@@ -128,10 +130,12 @@ impl ChainSwitch {
             && !self.unprotected.contains(topic)
     }
 
-    /// The offset on `from` from which on no client knows any. A journal can put records into the log that no answer has named.
+    /// The offset on `from` from which on no client knows any. A journal can put records into the log that no answer has named, and that
+    /// only a read after the fence covers.
     fn ceiling(&self, topic: &str, partition: i32) -> Option<BrokerOffset> {
         let is_replayed = self.replayed.get(topic).is_some_and(|tails| tails.contains_key(&partition));
-        let is_plain = self.in_doubt.is_empty() && !self.protects(topic) && !is_replayed;
+        let is_covered = !is_replayed || self.fenced.get(topic, partition).is_some();
+        let is_plain = self.in_doubt.is_empty() && !self.protects(topic) && is_covered;
         let ceiling = self.ceilings.get(topic, partition).filter(|_| is_plain)?;
         Some(BrokerOffset(
             ceiling.max(self.exact.get(topic, partition).max(self.polled.get(topic, partition)).unwrap_or(0)),

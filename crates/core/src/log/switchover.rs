@@ -14,7 +14,11 @@ use super::{
     BrokenLog, ChainSwitch, Logs, Places, Prepared, Rule, Topics,
     settings::{APPEND_TIME, Ledger, TIMESTAMP_TYPE},
 };
-use crate::{TopicPartition, cluster::LogOffsets, config::CopyConfig};
+use crate::{
+    TopicPartition,
+    cluster::{Growth, LogOffsets},
+    config::CopyConfig,
+};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// All that is known of a switch when its fence has passed. It does not change afterwards.
@@ -30,6 +34,9 @@ pub struct Situation {
     pub departure: Departure,
     /// What this instance knows of that cluster.
     pub former: Former,
+    /// What the instances have reported of it. `None`: it lacks quorum or an instance can miss the fence, so no read of its ends
+    /// replaces a missing report.
+    pub reported: Option<Growth>,
     /// The topics that get `LogAppendTime` back on the target, each with its ledger.
     pub append_time: Vec<(Arc<str>, Ledger)>,
     /// See [`ChainSwitch::has_overdue_copies`].
@@ -150,6 +157,7 @@ impl Situation {
             mut topics,
             departure,
             former,
+            reported,
             append_time,
             has_overdue_copies,
             now,
@@ -157,6 +165,10 @@ impl Situation {
         let mut switch = ChainSwitch { in_sync, has_overdue_copies, settled: readings.settled, ..planned };
 
         if let Some(FormerEnds { last, polled }) = readings.former {
+            if let Some(reported) = reported {
+                switch.ceilings.merge(&reported.ceilings(&last), i64::max);
+                switch.fenced = last.clone();
+            }
             switch.exact = if ends == Ends::Exact { last } else { LogOffsets::default() };
             switch.polled = polled;
             if let Departure::Failover { unavailable: Some(unavailable), .. } = &departure {
@@ -215,7 +227,11 @@ fn note_departure(topics: &mut Topics, switch: &ChainSwitch, departure: &Departu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::{ClusterId, Holding};
+    use crate::{
+        Now,
+        cluster::LogEndOffsets,
+        log::{ClusterId, Holding},
+    };
 
     const SETTLED: Departure = Departure::Orderly { is_settled: true, handed_over: Some(3) };
     const LOST: Departure = Departure::Failover { in_sync: None, unavailable: None };
@@ -236,8 +252,8 @@ mod tests {
             live: [(ClusterId(1), Holding { ends: end_at(0), ..Holding::default() })].into(),
             ..ChainSwitch::default()
         };
-        let (logs, topics, append_time) = Default::default();
-        Situation { planned, logs, topics, departure, former, append_time, has_overdue_copies: false, now: 0 }
+        let (logs, topics, reported, append_time, has_overdue_copies, now) = Default::default();
+        Situation { planned, logs, topics, departure, former, reported, append_time, has_overdue_copies, now }
     }
 
     /// The cluster reports 100 records if it is asked.
@@ -271,6 +287,34 @@ mod tests {
             let next = next_number(&decide(situation(departure.clone(), former)));
             // The number at the end itself stays free.
             assert!(next >= 101 && (next > 101) == has_jump, "{departure:?}, {former:?}: {next}");
+        }
+    }
+
+    /// The same with a copy that ends at this offset. No instance has reported a ceiling, and none has ended the copy.
+    fn inherited(departure: Departure, copied: i64, reported: Option<Growth>) -> Situation {
+        let mut situation = Situation { reported, ..situation(departure, Former::Reached) };
+        situation.logs.set("orders".into(), ["0:0:0:|1/1//0:1:0:".parse().expect("a log")].into());
+        situation.planned.live.values_mut().for_each(|target| target.ends = end_at(copied));
+        situation
+    }
+
+    #[test]
+    fn a_read_after_the_fence_replaces_the_reports_of_lost_instances() {
+        let instance = LogEndOffsets::default();
+        instance.track_all();
+        instance.take_ends([(&"orders".into(), 0, 90)].into_iter());
+        instance.end_round((Now::ZERO, 0), Now::ZERO);
+        instance.note_batch(Some((&"orders".into(), 0)), 6);
+        let unsettled = Departure::Orderly { is_settled: false, handed_over: None };
+
+        for departure in [unsettled, LOST] {
+            let next =
+                |copied, reported| next_number(&decide(inherited(departure.clone(), copied, reported)));
+
+            assert_eq!(next(100, Some(Growth::default())), 100, "an idle partition");
+            assert_eq!(next(100, instance.growth(Now::ZERO)), 207, "room for a batch and for markers");
+            assert!(next(100, None) > 1_000_000, "clients may know any offset");
+            assert!(next(99, Some(Growth::default())) >= 1_000_000, "a copy may be in flight");
         }
     }
 

@@ -38,6 +38,18 @@ pub(super) const ALL: &[Case] = &[
         },
         &[FAIL, RETURN.pause(0)],
     ),
+    // The standby refuses copies, so the fence lasts.
+    case(
+        "leader-dies-in-the-fence-of-a-switch",
+        small_steps_in_a_fleet,
+        &[SWITCH.lag(1_500).fault(700, Fault::CrashLeader)],
+    ),
+    // The target is stored, and its logs are not.
+    case(
+        "leader-dies-before-the-logs-of-a-switch",
+        small_steps_in_a_fleet,
+        &[SWITCH.fault_at("the logs go on on", 0, Fault::CrashLeader)],
+    ),
     case(
         "static-member-comes-back",
         |usual| {
@@ -100,6 +112,12 @@ fn with(usual: Setup, variety: Variety) -> Setup {
 
 fn classic_static(usual: Setup) -> Setup {
     with(usual, Variety { is_static: true, ..Variety::default() })
+}
+
+/// With the keys of `init`, so the seed decides the kind of replication.
+fn small_steps_in_a_fleet(usual: Setup) -> Setup {
+    let setup = with(usual, engine(Some(100))).with_peers(false);
+    Setup { is_patient: true, latency: Duration::from_millis(2), ..setup }
 }
 
 fn engine(limit: Option<u64>) -> Variety {

@@ -15,8 +15,13 @@ const LOOK: Duration = Duration::from_millis(30);
 impl Play {
     /// Prepares what the fault of a step needs, and carries the step out.
     pub(super) fn play(&mut self, mut step: Step) -> Result<(), String> {
-        if let Some((_, fault @ Fault::RestartLeader)) = &mut step.fault {
-            *fault = Fault::Restart { instance: self.stage.leader()?, down: Duration::ZERO };
+        if let Some((_, fault)) = &mut step.fault {
+            let down = Duration::ZERO;
+            match fault {
+                Fault::RestartLeader => *fault = Fault::Restart { instance: self.stage.leader()?, down },
+                Fault::CrashLeader => *fault = Fault::Crash { instance: self.stage.leader()?, down },
+                _ => {}
+            }
         }
         step.cue.into_iter().for_each(log::expect);
         self.apply(&step)

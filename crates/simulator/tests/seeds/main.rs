@@ -213,6 +213,12 @@ fn an_engine_with_small_steps_gets_over_a_failover() {
 }
 
 #[test]
+fn an_engine_with_small_steps_gets_over_a_switch_that_loses_its_leader() {
+    simulate("--case leader-dies-in-the-fence-of-a-switch --seeds 0..2");
+    simulate("--case leader-dies-before-the-logs-of-a-switch --seed 0");
+}
+
+#[test]
 fn a_member_that_joins_at_a_switch_reads_nothing_again() {
     simulate("--case switch-during-a-rebalance --seeds 0..4");
     simulate("--case member-joins-at-a-switch --seeds 0..4");

@@ -7,8 +7,9 @@ use super::super::{
 };
 use pointsman_core::{
     Now,
-    cluster::{Growth, LogEndOffsets, LogOffsets},
+    cluster::{Growth, LogEndOffsets, LogOffsets, health::Standing},
     config::OnStateLoss,
+    fleet::Report,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -29,13 +30,12 @@ impl Chain {
         let (now, ends) = (cx.now(), &former.shared.ends);
         let mut growth = ends.growth(now).ok_or("this instance has missed some of them")?;
         let fence = cx.fleet.map_or(0, |of| of.chains[cx.before.len()].passed);
-        if cx.fleet.is_some_and(|fleet| fleet.config.on_state_loss == OnStateLoss::Serve) {
+        if may_miss_fence(cx) {
             return Err("with on_state_loss: serve, an instance can miss the fence".into());
         }
         for (name, report) in cx.others() {
-            let has_stopped = (1..=report.confirmed).contains(&fence) && !report.serves_without_etcd;
-            let reported = report.growth.get(self.id.name()).and_then(|of| of.get(&former.config.name));
-            let reported = reported.filter(|_| has_stopped);
+            let has_stopped = (1..=report.confirmed).contains(&fence);
+            let reported = self.growth_in(report, former).filter(|_| has_stopped);
             growth = growth.with(reported.ok_or_else(|| format!("instance {name} has not reported them"))?);
         }
         let unchanged = self.one_log.as_ref().and_then(|logs| logs.copiers.others.complete_since());
@@ -46,6 +46,26 @@ impl Chain {
         }
         Ok(ceilings)
     }
+
+    /// After a fence: see [`Situation::reported`](pointsman_core::log::switchover::Situation::reported).
+    pub(super) fn reported_growth(&self, cx: &Context<'_>, former: &ClusterMonitor) -> Option<Growth> {
+        let has_quorum = former.health.verdict().quorum()
+            && self.machine.standing(&former.config.name) == Standing::Quorum;
+        if !has_quorum || self.outage.is_rescue || may_miss_fence(cx) {
+            return None;
+        }
+        let own = former.shared.ends.growth(cx.now()).unwrap_or_default();
+        Some(cx.others().filter_map(|(_, report)| self.growth_in(report, former)).fold(own, Growth::with))
+    }
+
+    fn growth_in<'a>(&self, report: &'a Report, former: &ClusterMonitor) -> Option<&'a Growth> {
+        report.growth.get(self.id.name())?.get(&former.config.name)
+    }
+}
+
+fn may_miss_fence(cx: &Context<'_>) -> bool {
+    cx.fleet.is_some_and(|fleet| fleet.config.on_state_loss == OnStateLoss::Serve)
+        || cx.others().any(|(_, report)| report.serves_without_etcd)
 }
 
 /// The ceilings if the other instances add nothing, as for idle topics.

@@ -55,12 +55,14 @@ impl Chain {
         let logs = self.one_log.as_ref()?;
         let Plan { mut switch, clusters, returned, gone, topics } = self.plan(cx, to, moving.generation())?;
         let former = cx.monitor(&logs.name(switch.from));
-        match former
-            .filter(|_| self.wants_copies() && switch.from != switch.to)
-            .map(|of| self.ceilings(cx, of))
-        {
+        let left = former.filter(|_| self.wants_copies() && switch.from != switch.to);
+        let reported = left.and_then(|left| self.reported_growth(cx, left));
+        let needs_ceilings = moving.kind() == Kind::Failover
+            && self.in_sync_since(to).is_none()
+            && !(switch.is_in_fleet && reported.is_some());
+        match left.map(|left| self.ceilings(cx, left)) {
             Some(Ok(ceilings)) => switch.ceilings = ceilings,
-            Some(Err(why)) if moving.kind() == Kind::Failover && self.in_sync_since(to).is_none() => {
+            Some(Err(why)) if needs_ceilings => {
                 tracing::warn!(
                     virtual_cluster = self.id.name(),
                     "offsets jump by a million or more, because nobody knows which ones clients have seen: {why}; restart a job that limits \
@@ -81,6 +83,7 @@ impl Chain {
             former: former
                 .filter(|_| switch.is_in_fleet)
                 .map_or(Former::Polled, |former| seen_in_fleet(former, now)),
+            reported,
             append_time: standby.map(|standby| lacking_append_time(&standby, &topics)).unwrap_or_default(),
             has_overdue_copies,
             now: Clock::unix_ms() / 1000,
