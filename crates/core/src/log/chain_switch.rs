@@ -22,7 +22,7 @@ pub struct ChainSwitch {
     pub likely: BTreeMap<Arc<str>, usize>,
     /// Where the logs of `from` end, if they were polled after its last answer.
     pub exact: LogOffsets,
-    /// Where they ended at a read after the fence, if `from` has quorum. No client knows a later offset, but writes in flight may still get one.
+    /// See [`FormerEnds::appended`](super::switchover::FormerEnds::appended). No client knows a later offset, but writes in flight may get one.
     pub fenced: LogOffsets,
     /// Where they ended at the last poll.
     pub polled: LogOffsets,

@@ -90,7 +90,7 @@ impl ChainSwitch {
             tail.filter(|_| is_in_sync && self.in_sync.as_ref().is_some_and(|copy| copy.has_journal()));
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
         let fenced_end = self.fenced.get(topic, partition).map(|end| log.virtual_offset(BrokerOffset(end)));
-        let has_all_copies = fenced_end.is_some_and(|end| end <= shared);
+        let has_all_copies = fenced_end.is_some_and(|end| end <= copied);
         let may_get_copies = (settled.is_none() || self.has_overdue_copies) && !has_all_copies;
         if (is_in_sync && (is_new || settled.is_some() || recovered.is_some())) || !Rule::Jump.holds() {
             first = shared.max(VirtualOffset(log.open().first));

@@ -110,6 +110,9 @@ pub struct FormerEnds {
     pub last: LogOffsets,
     /// The newest of all polls.
     pub polled: LogOffsets,
+    /// If the switch [needs them](Situation::needs_appended): those with the records that are not replicated yet. With `acks=1` a producer
+    /// knows offsets above the high watermark.
+    pub appended: LogOffsets,
 }
 
 /// What has to be stored before any client sees it.
@@ -135,6 +138,11 @@ impl Situation {
             (Departure::Failover { .. }, Former::Reached) => Ends::Polled,
             (Departure::Failover { .. }, Former::Polled | Former::Unseen) => Ends::Unknown,
         }
+    }
+
+    /// Whether [`FormerEnds::appended`] can keep a gap small.
+    pub fn needs_appended(&self) -> bool {
+        self.reported.is_some() && self.ends() == Ends::Polled
     }
 
     /// The settings under which the target was in sync, at a failover.
@@ -164,10 +172,10 @@ impl Situation {
         } = self;
         let mut switch = ChainSwitch { in_sync, has_overdue_copies, settled: readings.settled, ..planned };
 
-        if let Some(FormerEnds { last, polled }) = readings.former {
+        if let Some(FormerEnds { last, polled, appended }) = readings.former {
             if let Some(reported) = reported {
-                switch.ceilings.merge(&reported.ceilings(&last), i64::max);
-                switch.fenced = last.clone();
+                switch.ceilings.merge(&reported.ceilings(&appended), i64::max);
+                switch.fenced = appended;
             }
             switch.exact = if ends == Ends::Exact { last } else { LogOffsets::default() };
             switch.polled = polled;
@@ -230,7 +238,7 @@ mod tests {
     use crate::{
         Now,
         cluster::LogEndOffsets,
-        log::{ClusterId, Holding},
+        log::{ClusterId, Holding, Log, switch::GapMark},
     };
 
     const SETTLED: Departure = Departure::Orderly { is_settled: true, handed_over: Some(3) };
@@ -258,8 +266,14 @@ mod tests {
 
     /// The cluster reports 100 records if it is asked.
     fn decide(situation: Situation) -> Outcome {
+        decide_with(situation, 100)
+    }
+
+    /// The same with so many records on its leader.
+    fn decide_with(situation: Situation, appended: i64) -> Outcome {
         let is_asked = situation.ends() != Ends::Unknown;
-        let former = is_asked.then(|| FormerEnds { last: end_at(100), polled: end_at(100) });
+        let appended = if situation.needs_appended() { end_at(appended) } else { LogOffsets::default() };
+        let former = is_asked.then(|| FormerEnds { last: end_at(100), polled: end_at(100), appended });
         situation
             .decide(Readings { former, ..Readings::default() }, &Prepared::default())
             .expect("sound logs")
@@ -316,6 +330,26 @@ mod tests {
             assert!(next(100, None) > 1_000_000, "clients may know any offset");
             assert!(next(99, Some(Growth::default())) >= 1_000_000, "a copy may be in flight");
         }
+    }
+
+    #[test]
+    fn new_records_begin_above_those_that_only_the_former_leader_has() {
+        let situation = inherited(LOST, 100, Some(Growth::default()));
+
+        assert!(next_number(&decide_with(situation, 5_000)) >= 5_000);
+    }
+
+    #[test]
+    fn the_first_copy_of_a_scattered_log_may_still_get_fillers() {
+        let mut situation = inherited(LOST, 1, Some(Growth::default()));
+        let scattered = "0:1:0:1;1:0:0:".parse::<Log>().expect("a log");
+        let places = Places::none(ClusterId(1)).continued(0, 0, &(0..1));
+        situation.logs.set("orders".into(), [scattered.with_places(places).expect("sound places")].into());
+
+        let outcome = decide(situation);
+
+        let log = outcome.logs.get("orders", 0).expect("a log");
+        assert!(GapMark::Screened.is_before(log.open()), "{log}");
     }
 
     #[test]

@@ -17,6 +17,9 @@ const LAG: Step = QUIET.lag(1_500).pause(300);
 /// The instance dies, and has not stored what it has learnt since the step before.
 const UNSTORED: Step = QUIET.fault(0, Fault::Disk(Duration::from_secs(2)));
 
+/// The leader logs that before it stores them.
+const LOGS_MADE: &str = "the logs go on on";
+
 pub(super) const ALL: &[Case] = &[
     case(
         "empty-partition-at-a-failover",
@@ -48,7 +51,10 @@ pub(super) const ALL: &[Case] = &[
     case(
         "leader-dies-before-the-logs-of-a-switch",
         small_steps_in_a_fleet,
-        &[SWITCH.fault_at("the logs go on on", 0, Fault::CrashLeader)],
+        &[
+            SWITCH.fault_at(LOGS_MADE, 5, Fault::CrashLeader),
+            SWITCH.fault_at(LOGS_MADE, 8, Fault::CrashLeader),
+        ],
     ),
     case(
         "static-member-comes-back",

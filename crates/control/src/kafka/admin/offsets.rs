@@ -104,7 +104,17 @@ impl Admin<'_> {
 
     /// As [`find`](Self::find) for one time, but leaves out the logs that have an error.
     pub(crate) async fn poll(&mut self, logs: &[TopicPartition], time: i64) -> Result<Offsets, CallError> {
-        let request = request(Reader::Consumer, logs.iter().map(|log| (log, time)));
+        self.poll_as(Reader::Consumer, logs, time).await
+    }
+
+    /// The same for any reader.
+    pub(crate) async fn poll_as(
+        &mut self,
+        reader: Reader,
+        logs: &[TopicPartition],
+        time: i64,
+    ) -> Result<Offsets, CallError> {
+        let request = request(reader, logs.iter().map(|log| (log, time)));
         let answer = self.send(ApiKey::LIST_OFFSETS, 1..=7, request).await?;
         let asked: HashMap<(&str, i32), usize> =
             logs.iter().enumerate().map(|(number, (topic, index))| ((&**topic, *index), number)).collect();

@@ -20,6 +20,8 @@ pub(crate) type FinalEnds = (Wanted, oneshot::Sender<LogOffsets>);
 pub(crate) enum Wanted {
     /// Those of one poll.
     Present,
+    /// See [`Asker::appended_ends`].
+    Appended,
     /// See [`Asker::extents`].
     Extents,
     /// See [`Asker::ends_beside`].
@@ -72,6 +74,11 @@ impl Asker {
     /// The same with one poll, for a cluster that the chain's producers do not write to.
     pub(crate) fn present_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
         self.ends(Wanted::Present)
+    }
+
+    /// As [`Self::present_ends`], with the records that are not replicated yet. The table of polled ends does not get them.
+    pub(crate) fn appended_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Appended)
     }
 
     /// As [`Self::present_ends`], and then polls all first offsets. A log ends at 0 if its leader answers, but names none.

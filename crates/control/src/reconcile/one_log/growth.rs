@@ -51,7 +51,7 @@ impl Chain {
     pub(super) fn reported_growth(&self, cx: &Context<'_>, former: &ClusterMonitor) -> Option<Growth> {
         let has_quorum = former.health.verdict().quorum()
             && self.machine.standing(&former.config.name) == Standing::Quorum;
-        if !has_quorum || self.outage.is_rescue || may_miss_fence(cx) {
+        if !has_quorum || may_miss_fence(cx) {
             return None;
         }
         let own = former.shared.ends.growth(cx.now()).unwrap_or_default();

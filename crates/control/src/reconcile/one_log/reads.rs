@@ -26,6 +26,8 @@ pub(super) struct Reads {
     is_in_place: bool,
     /// The final ends of the former cluster, and the table of its polls.
     former: Option<(Boxed<'static, LogOffsets>, Arc<LogEndOffsets>)>,
+    /// It is asked after those.
+    appended: Option<Asker>,
     table_ends: Option<Boxed<'static, LogOffsets>>,
     /// The target, and the topics that get `LogAppendTime` back there.
     append_time: Option<(Side, Vec<Arc<str>>)>,
@@ -54,6 +56,7 @@ impl Reads {
                 let ends = former.poller.asker().final_ends(moving.quiet_since());
                 (Box::pin(ends) as _, former.shared.ends.clone())
             }),
+            appended: former.filter(|_| situation.needs_appended()).map(|former| former.poller.asker()),
             table_ends: with_tables.map(|target| Box::pin(target.poller.asker().present_ends()) as _),
             append_time: standby.map(|standby| (standby, topics.collect())),
             in_sync: in_sync.map(|target| (switch.to, target.shared.clone(), logs.topics.clone())),
@@ -77,7 +80,11 @@ impl Reads {
                 );
                 LogOffsets::default()
             });
-            readings.former = Some(FormerEnds { last, polled: polls.all() });
+            let appended = match self.appended {
+                Some(asker) => timeout(LIMIT, asker.appended_ends()).await.unwrap_or_default(),
+                None => LogOffsets::default(),
+            };
+            readings.former = Some(FormerEnds { last, polled: polls.all(), appended });
         }
         if let Some(ends) = self.table_ends {
             readings.table_ends = Some(timeout(LIMIT, ends).await.unwrap_or_default());

@@ -3,7 +3,7 @@
 use super::Task;
 use crate::kafka::{
     Admin, CallError, Connection,
-    admin::offsets::{END, START},
+    admin::offsets::{END, Reader, START},
     client::asker::Wanted,
 };
 use pointsman_core::{
@@ -42,6 +42,7 @@ impl Task {
                 tracing::debug!("the ends of {} idle partitions are known", known.known().count());
                 return self.ends_beside(known, deadline).await;
             }
+            Wanted::Appended => return self.appended_ends(deadline).await,
             Wanted::Extents => return self.extents(deadline).await,
             Wanted::Present => {
                 let (begun, ends) = (self.clock.now(), self.all_ends(deadline).await);
@@ -70,9 +71,17 @@ impl Task {
     }
 
     async fn ends_beside(&mut self, mut ends: LogOffsets, deadline: Instant) -> LogOffsets {
-        for answer in self.ask_leaders(END, &ends, deadline).await {
+        for answer in self.ask_leaders((Reader::Consumer, END), &ends, deadline).await {
             named(&answer).for_each(|(topic, partition, end)| ends.set(topic, partition, end));
             self.ends.take_ends(named(&answer));
+        }
+        ends
+    }
+
+    async fn appended_ends(&mut self, deadline: Instant) -> LogOffsets {
+        let mut ends = LogOffsets::default();
+        for answer in self.ask_leaders((Reader::Debugger, END), &ends, deadline).await {
+            named(&answer).for_each(|(topic, partition, end)| ends.set(topic, partition, end));
         }
         ends
     }
@@ -80,7 +89,10 @@ impl Task {
     async fn extents(&mut self, deadline: Instant) -> LogOffsets {
         let (mut ends, mut starts) = (self.all_ends(deadline).await, LogOffsets::default());
         let mut asked = BTreeSet::new();
-        for answer in self.ask_leaders(START, &LogOffsets::default(), Instant::now() + ENDS_WAIT).await {
+        for answer in self
+            .ask_leaders((Reader::Consumer, START), &LogOffsets::default(), Instant::now() + ENDS_WAIT)
+            .await
+        {
             self.ends.take_starts(named(&answer));
             named(&answer).for_each(|(topic, partition, start)| starts.set(topic, partition, start));
             asked.extend(answer.0);
@@ -96,7 +108,12 @@ impl Task {
     }
 
     /// Asks for the [`START`] or the [`END`] of each log that is not `known`. A broker that does not answer is left out.
-    async fn ask_leaders(&mut self, which: i64, known: &LogOffsets, deadline: Instant) -> Vec<Answer> {
+    async fn ask_leaders(
+        &mut self,
+        which: (Reader, i64),
+        known: &LogOffsets,
+        deadline: Instant,
+    ) -> Vec<Answer> {
         let mut polls = JoinSet::new();
         for (node, broker) in &self.brokers {
             let unknown = broker.logs.chunk_by(|a, b| a.0 == b.0).flat_map(|logs| {
@@ -139,12 +156,12 @@ async fn poll(
     broker: &Address,
     dialer: &Dialer,
     kept: Option<Connection>,
-    (logs, which): (&[TopicPartition], i64),
+    (logs, (reader, which)): (&[TopicPartition], (Reader, i64)),
 ) -> Result<(Connection, Vec<(usize, i64)>), CallError> {
     let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
     let mut found = Vec::new();
     for (part, logs) in logs.chunks(OFFSETS_POLL).enumerate() {
-        let ends = Admin::Broker(&mut connection).poll(logs, which).await?;
+        let ends = Admin::Broker(&mut connection).poll_as(reader, logs, which).await?;
         found.extend(ends.found.into_iter().map(|(number, end)| (part * OFFSETS_POLL + number, end)));
     }
     Ok((connection, found))
