@@ -40,7 +40,7 @@ pub(super) async fn answer(
             |world: &mut World| world.can_write(call.broker, Coordinated::Groups, partition).then_some(());
         call.shared.wait(Instant::now() + COMMIT_TIMEOUT, writable).await;
     }
-    let reply = call.shared.change(|world| {
+    let reply = call.shared.write(|world| {
         let view = Known::new(world, call.broker, writes);
         let transaction = joins(world, &view);
         let request = handlers::Call {

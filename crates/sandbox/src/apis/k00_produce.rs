@@ -42,7 +42,7 @@ enum Outcome {
 pub(super) async fn handle(call: Call<'_>) -> Answer {
     let acks = call.request.i16("Acks");
     let deadline = call.deadline("TimeoutMs");
-    let mut topics = call.shared.change(|world| append_all(&call, world, acks));
+    let mut topics = call.shared.write(|world| append_all(&call, world, acks));
     let settle_all = |world: &mut World| {
         let mut waiting = 0;
         for part in topics.iter_mut().flat_map(|(_, parts)| parts) {

@@ -9,7 +9,7 @@ use crate::{
     },
     log::{Aborted, ReplicaLog},
     sessions::{Named, Opened, Wanted},
-    world::World,
+    world::{LogKey, Seen, World},
 };
 use bytes::Bytes;
 use pointsman_wire::{Struct, Value};
@@ -56,8 +56,12 @@ pub(super) async fn handle(call: Call<'_>, client: &mut Client) -> Answer {
     let deadline = Instant::now() + millis(request.int("MaxWaitMs"));
     let min_bytes = usize::try_from(request.int("MinBytes")).unwrap_or(0);
     if !opened.wanted.is_empty() && min_bytes > 0 {
+        let (mut keys, mut seen) = (Vec::new(), None::<Seen>);
         let enough = |world: &mut World| {
-            (!world.fetch_throttle.is_zero() || has_enough(&call, world, &opened.wanted, min_bytes))
+            let since = seen.replace(world.changes.seen());
+            let is_due = since.is_none_or(|since| world.changes.concern(since, &keys));
+            let is_throttled = !world.fetch_throttle.is_zero();
+            (is_throttled || (is_due && has_enough(&call, world, &opened.wanted, min_bytes, &mut keys)))
                 .then_some(())
         };
         call.shared.wait(deadline, enough).await;
@@ -114,7 +118,7 @@ fn named(call: &Call<'_>, topic: &Struct) -> Named {
 }
 
 /// The log that is asked for, or the code of why not.
-fn locate(call: &Call<'_>, world: &World, wanted: &Wanted) -> Result<(Arc<str>, crate::world::LogKey), i16> {
+fn locate(call: &Call<'_>, world: &World, wanted: &Wanted) -> Result<(Arc<str>, LogKey), i16> {
     let view = &world.brokers[call.broker].view;
     let name = match &wanted.topic {
         Named::Name(name) => {
@@ -130,11 +134,19 @@ fn locate(call: &Call<'_>, world: &World, wanted: &Wanted) -> Result<(Arc<str>, 
     Ok((Arc::clone(name), led.key))
 }
 
-/// Is there something that must not wait: enough bytes, an error, a diverging epoch?
-fn has_enough(call: &Call<'_>, world: &mut World, wanted: &[Wanted], min_bytes: usize) -> bool {
+/// Is there something that must not wait: enough bytes, an error, a diverging epoch? Otherwise `keys` gets the logs to wait for.
+fn has_enough(
+    call: &Call<'_>,
+    world: &mut World,
+    wanted: &[Wanted],
+    min_bytes: usize,
+    keys: &mut Vec<LogKey>,
+) -> bool {
     let mut bytes = 0;
+    keys.clear();
     for w in wanted {
         let Ok((_, key)) = locate(call, world, w) else { return true };
+        keys.push(key);
         let log = world.log(call.broker, key);
         if w.offset < log.start() || w.offset > log.end() || diverging(log, w).is_some() {
             return true;
@@ -144,6 +156,7 @@ fn has_enough(call: &Call<'_>, world: &mut World, wanted: &[Wanted], min_bytes: 
             return true;
         }
     }
+    keys.sort_unstable();
     false
 }
 

@@ -15,7 +15,7 @@ const TRANSACTION: i64 = 1;
 const BATCHED: i16 = 4;
 
 pub(super) fn handle(call: &Call<'_>) -> Answer {
-    call.shared.change(|world| {
+    call.shared.write(|world| {
         let kind = match call.request.int("KeyType") {
             GROUP => Some(Coordinated::Groups),
             TRANSACTION => Some(Coordinated::Transactions),

@@ -15,7 +15,7 @@ const KNOWS_FENCED: i16 = 4;
 
 pub(super) async fn handle(call: Call<'_>) -> Answer {
     let given = match call.request.opt_str("TransactionalId") {
-        None => call.shared.change(|world| Ok((new_id(world), 0))),
+        None => call.shared.write(|world| Ok((new_id(world), 0))),
         Some(id) => transactional(&call, id).await,
     };
     let (code, (id, epoch)) = match given {

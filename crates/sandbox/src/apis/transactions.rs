@@ -19,7 +19,7 @@ pub(super) async fn coordinated<T>(
     let kind = Coordinated::Transactions;
     let writable = |world: &mut World| world.can_write(call.broker, kind, key_partition(id)).then_some(());
     call.shared.wait(Instant::now() + WRITE_TIMEOUT, writable).await;
-    call.shared.change(|world| {
+    call.shared.write(|world| {
         world.serves(call.broker, kind, id, true)?;
         let result = change(world);
         world.run_transactions();

@@ -1,5 +1,6 @@
 //! Everything the brokers of one cluster share, under one lock: metadata, logs, groups, transactions, and what is broken.
 
+mod changes;
 mod controller;
 mod coordinators;
 mod image;
@@ -7,6 +8,7 @@ mod replication;
 mod storage;
 mod transactions;
 
+pub(crate) use changes::Seen;
 pub(crate) use image::{COORDINATOR_PARTITIONS, Coordinated, Image, Partition, Topic, key_partition};
 pub(crate) use transactions::Joins;
 
@@ -86,6 +88,7 @@ pub(crate) struct World {
     /// The controllers cannot agree, whoever lives.
     pub(crate) quorum_lost: bool,
     pub(crate) controller_epoch: i32,
+    pub(crate) changes: changes::Changes,
     election_at: Option<Instant>,
     last_noop: Instant,
     /// The broker that serves each partition of the coordinators' topics, by kind.
@@ -148,6 +151,7 @@ impl Shared {
             injected: Vec::new(),
             quorum_lost: false,
             controller_epoch: 0,
+            changes: changes::Changes::default(),
             election_at: Some(now),
             last_noop: now,
             coordinators: [[None; COORDINATOR_PARTITIONS as usize]; Coordinated::ALL.len()],
@@ -163,6 +167,14 @@ impl Shared {
 
     /// Changes something, and wakes those who wait.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
+        self.write(|world| {
+            world.changes.note_other();
+            change(world)
+        })
+    }
+
+    /// The same for a change that concerns readers of logs only by what it appends.
+    pub(crate) fn write<T>(&self, change: impl FnOnce(&mut World) -> T) -> T {
         let result = change(&mut self.lock());
         self.changed.notify_waiters();
         result

@@ -56,6 +56,7 @@ impl World {
     /// Copies what `leader` has to the replicas that it can reach, and moves the high watermark.
     pub(crate) fn replicate(&mut self, leader: usize, key: LogKey, partition: &Partition) {
         let Some(mut own) = self.brokers[leader].logs.remove(&key) else { return };
+        self.changes.note_append(key);
         let followers: Vec<usize> = partition
             .replicas
             .iter()
