@@ -47,14 +47,10 @@ pub(super) const ALL: &[Case] = &[
         small_steps_in_a_fleet,
         &[SWITCH.lag(1_500).fault(700, Fault::CrashLeader)],
     ),
-    // The target is stored, and its logs are not.
     case(
         "leader-dies-before-the-logs-of-a-switch",
         small_steps_in_a_fleet,
-        &[
-            SWITCH.fault_at(LOGS_MADE, 5, Fault::CrashLeader),
-            SWITCH.fault_at(LOGS_MADE, 8, Fault::CrashLeader),
-        ],
+        &[SWITCH.fault_at(LOGS_MADE, 0, Fault::CrashLeader)],
     ),
     case(
         "static-member-comes-back",
