@@ -150,7 +150,8 @@ fn traffic_elsewhere_causes_no_check_of_quiet_partitions() {
     edit_polls(&world, move |_| _ = counted.fetch_add(1, Relaxed));
     let checks = || {
         let log = world.instances[0].log();
-        ["all partitions are visited", "idle partitions were checked"].map(|line| log.matches(line).count())
+        ["the partitions of quiet are visited", "idle partitions were checked"]
+            .map(|line| log.matches(line).count())
     };
     until_protected(&world, true);
     until_eq(|| checks().contains(&0), &false);

@@ -1,8 +1,14 @@
 //! In a fleet: keeps the report of this copier current, and gives its partitions those of the other instances.
 
 use super::link::{Link, RETRY, View};
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::time::sleep;
+
+/// A turn visits all partitions. With this pause for each it takes about a hundredth of a core.
+const PARTITION_PAUSE: Duration = Duration::from_micros(5);
 
 pub(super) async fn run(link: Arc<Link>) {
     let (mut views, standby) = (link.around.view.clone(), link.target.id);
@@ -18,8 +24,7 @@ pub(super) async fn run(link: Arc<Link>) {
             link.report.send_replace(Arc::new(link.table.report(link.term())));
         }
         drop(view);
-        // Each turn visits all partitions.
-        sleep(RETRY).await;
+        sleep(RETRY.max(link.for_all_partitions(PARTITION_PAUSE))).await;
         let differs = |view: &Arc<View>| {
             (view.share.leads, view.is_fenced) != (leads, is_fenced) || view.others(standby) != others
         };

@@ -1,22 +1,22 @@
 //! How far a standby is behind, and the [verdict](Evidence::flaw) on each topic: for operators, for a failback, and for a planned switch.
 
+mod meter;
+
 use super::{
-    link::{Event, Link, Owner, Partition, RETRY},
-    partition::Measured,
+    link::{Link, Owner, Partition, RETRY},
     shares,
     topics::{Reach, Topics},
 };
 use pointsman_core::{
-    Now, TopicPartition,
+    TopicPartition,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
     log::{
         self, OPEN, Places, ReplayedTails, Rule, Stage,
         standby::{Evidence, Flaw},
     },
-    observe::replication::{CopyProgress, TopicCopy},
+    observe::replication::TopicCopy,
 };
 use std::{
-    collections::{BTreeMap, VecDeque},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -27,8 +27,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// By then another instance has checked a new first offset of its copy, also of an idle one, and has reported a loss.
 const START_CHECKED_AFTER: Duration = Duration::from_secs(15);
-/// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
-const MARKS: usize = 32;
 
 /// Where the copy of a partition stands.
 struct Standing {
@@ -53,17 +51,13 @@ struct Common {
     commits_age: Option<Duration>,
 }
 
-/// The ends of a log that its copy has not reached, each with the time at which the first record after the former one was seen.
-#[derive(Default)]
-struct Marks(VecDeque<(i64, Now)>);
-
 pub(super) async fn run(link: Arc<Link>) {
-    let (mut marks, mut in_use) = (BTreeMap::new(), usize::MAX);
+    let (mut meter, mut in_use) = (meter::Meter::default(), usize::MAX);
     loop {
         let _ = timeout(INTERVAL, link.verdict_due.notified()).await;
         let is_informed = link.is_informed.load(Ordering::Relaxed)
             || (!link.has_unchecked_journal() && link.partitions().are_all_tried());
-        let mut progress = measure(&link, &mut marks);
+        let mut progress = meter.measure(&link);
         // The age of a lag is known only from the start of this copier on.
         progress.is_ready &= link.now() > link.started + COPY_READY_LAG + INTERVAL
             || progress.topics.iter().all(|of| of.lag_records <= COPY_SHORT_HISTORY.unsigned_abs());
@@ -274,67 +268,6 @@ fn first_behind(link: &Link, tails: &ReplayedTails) -> Option<String> {
     first
 }
 
-fn measure(link: &Link, marks: &mut BTreeMap<TopicPartition, Marks>) -> CopyProgress {
-    let (now, mut before, mut topics, mut is_ready) =
-        (link.now(), std::mem::take(marks), Vec::new(), link.is_up());
-    let (source, logs, plain) =
-        (&link.source.cluster.ends, link.view().logs.clone(), log::Log::new(link.source.id));
-    // The journal is locked before the partitions.
-    let (unstable, journal_bytes, journal_error) =
-        (link.unstable_in_journal(), link.journal.read(|journal| journal.bytes), link.journal.error());
-    let (starts, ends, partitions) = (source.starts(), source.all(), link.partitions());
-    let (mut all, mut events) = (partitions.iter().peekable(), Vec::new());
-    while let Some(&((name, _), _)) = all.peek() {
-        let (start, end, logs) =
-            (starts.in_topic(name), ends.in_topic(name), logs.of(name).unwrap_or_default());
-        let common = Common { is_unaudited: partitions.is_unaudited(name), ..Common::of(link, name) };
-        let (mut topic, mut alarm) = (TopicCopy { topic: name.clone(), ..TopicCopy::default() }, None);
-        while let Some((key @ &(_, index), partition)) = all.next_if(|(key, _)| key.0 == *name) {
-            let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
-            let mut standing =
-                Standing::of(link, (key, log), (partition, common), [start(index), end(index)]);
-            let longest_copy = partition.measured.longest_copy.max(standing.copied);
-            // A copy that has begun anew needs a stored place for each span.
-            let lacks_spans = standing.copied < longest_copy.min(log.open().first);
-            let journaled = unstable.get(key).filter(|unstable| {
-                unstable.stable >= standing.copied && unstable.follows(partition, standing.copied)
-            });
-            let journaled =
-                journaled.map_or(0, |unstable| standing.missing.min(unstable.numbers.end - standing.copied));
-            (standing.copied, standing.missing) = (standing.copied + journaled, standing.missing - journaled);
-            let first = link.target.cluster.ends.start(name, index).unwrap_or(0);
-            let Measured { was_empty, start, .. } = partition.measured;
-            let start = if first == start.0 { start } else { (first, now) };
-            let mut own = before.remove(key).unwrap_or_default();
-            let (measured, lag) =
-                (Measured { was_empty: standing.records == 0, longest_copy, start }, own.lag(&standing, now));
-            if (measured, lag) != (partition.measured, partition.memory.lag) {
-                events.push((key.clone(), Event::Measured(measured, lag)));
-            }
-            // A short copy is whole from its start, and the records that it lacks may be old.
-            let lacks_history =
-                standing.missing > 0 && (lacks_spans || (!was_empty && standing.missing == standing.records));
-            standing.evidence.lag = lag.max(if lacks_history { COPY_READY_LAG } else { Duration::ZERO });
-            is_ready &= standing.is_left_out(link, key) || standing.evidence.flaw().is_none();
-            standing.add_to(&mut topic, || {
-                common.reason(partition).map(|why| format!("partition {index}: {why}"))
-            });
-            marks.extend((!own.0.is_empty()).then(|| (key.clone(), own)));
-            alarm = alarm.or_else(|| Some((key, partition.alarm.clone()?)));
-        }
-        if let Some((key, why)) = alarm {
-            // For an instance that has just started, or has had the partition itself.
-            link.announce(key, Some(&why));
-        }
-        topics.push(topic);
-    }
-    drop(partitions);
-    events.into_iter().for_each(|(key, event)| link.send(&key, event));
-    let commits_age_seconds = link.commits_copied.borrow().map(|at| now.saturating_sub(at).as_secs());
-
-    CopyProgress { is_ready, commits_age_seconds, journal_bytes, journal_error, topics: topics.into() }
-}
-
 impl Common {
     fn of(link: &Link, topic: &str) -> Self {
         Self {
@@ -409,25 +342,5 @@ impl Standing {
         self.evidence.needs_operator
             && matches!(self.evidence.stage, Stage::Absent | Stage::FirstCopy)
             && link.target.leader(key).is_ok()
-    }
-}
-
-impl Marks {
-    /// For how long the first record that the copy lacks has been known.
-    fn lag(&mut self, standing: &Standing, now: Now) -> Duration {
-        let Self(marks) = self;
-        marks.retain(|(end, _)| standing.missing > 0 && *end > standing.copied);
-        if marks.len() >= MARKS {
-            *marks = marks.make_contiguous().chunks(2).map(|two| (two[two.len() - 1].0, two[0].1)).collect();
-        }
-        if standing.missing > 0 && marks.back().is_none_or(|(end, _)| *end < standing.end) {
-            // Nobody knows the age of what a returning copy lacks.
-            let is_following = standing.evidence.stage == Stage::Following;
-            marks.push_back((
-                standing.end,
-                if is_following { now } else { now.saturating_sub(COPY_READY_LAG) },
-            ));
-        }
-        marks.front().map_or(Duration::ZERO, |(_, seen)| now.saturating_sub(*seen))
     }
 }

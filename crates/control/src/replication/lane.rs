@@ -333,7 +333,7 @@ impl Lane {
                     .and_then(Places::shift)
                     == Some(of.cursor.shift);
             // A poll may be older than the last write.
-            let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
+            let polled_end = link.target.cluster.ends.end_since(topic, *index, of.active_at);
             let stays = is_same
                 && of.kind(link, topic) == self.kind
                 && (view.wants)(topic)
@@ -351,12 +351,7 @@ impl Lane {
                     .end_on(link.target.id)
                     .is_none_or(|end| link.target.cluster.ends.start(topic, *index) < Some(end))
                 && [holder.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
-                && link
-                    .target
-                    .cluster
-                    .ends
-                    .end(topic, *index)
-                    .is_none_or(|end| !is_settled || end == of.cursor.offset);
+                && polled_end.is_none_or(|end| end == of.cursor.offset);
             if !is_same {
                 link.send(log, Event::Lane(LaneEvent::Continues(None)));
             }

@@ -407,7 +407,7 @@ impl Link {
     pub(super) fn set_policy(&self, topic: &Arc<str>, policy: Policy) {
         let before = self.policies().insert(topic.clone(), policy);
         if before != Some(policy) {
-            self.table.note_change();
+            self.table.note_change(topic);
         }
         let before = before.and_then(|before| before.unapplied);
         if before == Some(CLEANUP_POLICY) && policy.unapplied != before {
@@ -421,6 +421,11 @@ impl Link {
 
     pub(super) fn is_large(&self) -> bool {
         self.partitions().len() > MANY_PARTITIONS
+    }
+
+    /// So much time for each of its partitions.
+    pub(super) fn for_all_partitions(&self, each: Duration) -> Duration {
+        each * u32::try_from(self.partitions().len()).unwrap_or(u32::MAX)
     }
 
     /// The topics with a partition that needs an operator.

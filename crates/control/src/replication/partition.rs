@@ -215,6 +215,7 @@ impl Event {
         match self {
             Self::Lane(LaneEvent::Advanced(_) | LaneEvent::Held) => partition.fault.is_none(),
             Self::Measured(_, lag) => lag.is_zero(),
+            Self::Fleet(FleetEvent::Heard(..)) => true,
             _ => false,
         }
     }

@@ -5,6 +5,7 @@ mod questions;
 mod settings;
 mod settled;
 mod steps;
+mod visited;
 
 use super::{
     commits,
@@ -27,11 +28,14 @@ use std::{
     time::Duration,
 };
 use tokio::{sync::oneshot, time::sleep};
+use visited::Visited;
 
 /// Longest time between two searches for new topics.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Partitions in one round. Their places are stored together.
 const ROUND: usize = 2_000;
+/// Each round writes the whole state, so more partitions take no more rounds than this.
+const MOST_ROUNDS: usize = 10;
 /// Failures in a row after which the standby's topics are listed.
 const LISTED_AFTER: u32 = 3;
 
@@ -41,6 +45,7 @@ struct Survey {
     target: Brokers,
     topics: Topics,
     lanes: Lanes,
+    visited: Visited,
     /// For each topic whose settings are on the standby: when they were compared, and what they say.
     configured: BTreeMap<Arc<str>, (Now, Settings)>,
     /// Why the settings of a topic have not reached the standby in this round.
@@ -65,6 +70,7 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
         target,
         topics: Topics::new(&link),
         lanes,
+        visited: Visited::default(),
         configured: BTreeMap::new(),
         unconfigured: BTreeMap::new(),
         former_topics: BTreeMap::new(),
@@ -95,9 +101,8 @@ pub(super) async fn run(link: Arc<Link>, lanes: Lanes) {
             (survey.configured, survey.compare_at, survey.settings_at) = Default::default();
         }
         let mut pause = INTERVAL;
-        settled = settled.filter(|settled| settled.holds(&link));
+        settled = settled.filter(|settled| link.now() < survey.visited.until && settled.holds(&link));
         if settled.is_none() {
-            tracing::trace!(cluster = &*link.target.cluster.name, "all partitions are visited");
             let before = Settled::new(&link);
             let knows_all_topics = survey.list();
             if link.is_up() {
@@ -135,12 +140,13 @@ async fn rest(link: &Link, longest: Duration) -> bool {
     is_woken
 }
 
-/// Moves partitions between this instance and the others.
-fn review(link: &Link, view: &View) {
-    let (now, mut has_moves) = (link.now(), false);
+/// Moves the partitions of a topic between this instance and the others. Returns whether one has an announcement, which ends with time.
+fn review(link: &Link, view: &View, topic: &Arc<str>) -> bool {
+    let (now, mut has_moves, mut has_announcement) = (link.now(), false, false);
     let situation = Situation { leads: view.share.leads, is_up: link.is_up(), is_fenced: view.is_fenced };
-    link.table.review(now, |_, partition| {
+    link.table.review_topic(topic, now, |_, partition| {
         let (needs_operator, is_announced) = (partition.own_need().is_some(), partition.announced.is_some());
+        has_announcement |= is_announced;
         let Some(next) = partition.custody.next(situation, needs_operator, is_announced) else {
             let has_expired = partition.announced.as_ref().is_some_and(|announced| announced.until <= now);
             return has_expired.then_some(Event::Fleet(FleetEvent::Expired));
@@ -149,7 +155,9 @@ fn review(link: &Link, view: &View) {
         Some(Event::Fleet(FleetEvent::Reviewed(next)))
     });
     link.urgent_checks.fetch_add(has_moves.into(), Ordering::Relaxed);
-    link.table.review(now, |log, partition| assign(link, view, log, partition).map(Event::Survey));
+    link.table
+        .review_topic(topic, now, |log, partition| assign(link, view, log, partition).map(Event::Survey));
+    has_announcement
 }
 
 /// Gives a partition to the survey or to another instance, and ends a pause whose cause has passed.
@@ -174,6 +182,7 @@ impl Survey {
     /// Keeps an entry for each partition that is to be copied, or that still has places. Returns false if a topic has to be looked up.
     fn list(&mut self) -> bool {
         let (link, view) = (&self.link, self.link.view());
+        let changed = self.visited.take_changed(link, &view);
         let topology = link.source.cluster.topology.load();
         let has_places = |topic: &str| {
             view.logs.of(topic).unwrap_or_default().iter().any(|log| log.places(link.target.id).is_some())
@@ -185,8 +194,13 @@ impl Survey {
                 .filter(|_| ((view.wants)(topic) || has_places(topic)) && !view.logs.has_left(topic))
                 .map_or(0, |of| i32::try_from(of.partitions.len()).unwrap_or(0))
         };
-        link.table.list(topology.topics.keys(), count, link.is_up(), link.now());
-        review(link, &view);
+        link.table.list(changed.iter(), count, link.is_up(), link.now());
+        for topic in &changed {
+            tracing::trace!(cluster = &*link.target.cluster.name, "the partitions of {topic} are visited");
+            if review(link, &view, topic) {
+                self.visited.forget(topic);
+            }
+        }
         let mut knows_all_topics = true;
         // What another instance has created, or created again, must not seem deleted.
         if view.up.contains(&link.target.id) {
@@ -274,7 +288,8 @@ impl Survey {
             .map(|(log, of)| (of.due, log.clone()))
             .collect();
         all.sort();
-        let mut due: Vec<TopicPartition> = all.into_iter().take(ROUND).map(|(_, log)| log).collect();
+        let round = ROUND.max(self.link.partitions().len() / MOST_ROUNDS);
+        let mut due: Vec<TopicPartition> = all.into_iter().take(round).map(|(_, log)| log).collect();
         due.sort();
         let topics: BTreeSet<Arc<str>> = due.iter().map(|(topic, _)| topic.clone()).collect();
         let mut created = Vec::new();

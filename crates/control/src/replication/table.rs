@@ -12,13 +12,15 @@ use pointsman_core::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::{Deref, Range},
+    ops::{Deref, Range, RangeBounds},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 use tokio::{runtime::Handle, sync::Notify, time::sleep};
+
+pub(super) type Revisions = BTreeMap<Arc<str>, u64>;
 
 pub(super) struct Partitions {
     standby: ClusterId,
@@ -27,6 +29,8 @@ pub(super) struct Partitions {
     has_had_alarm: AtomicBool,
     /// Grows after each event that is not [routine](Event::is_routine).
     revision: AtomicU64,
+    /// For each topic with a partition: the revision after its last such event, apart from measurements. Locked after `table`.
+    revisions: Mutex<Revisions>,
     /// Wakes the report.
     pub(super) news: Notify,
 }
@@ -68,7 +72,8 @@ struct Summary {
 impl Partitions {
     pub(super) fn new(standby: ClusterId, others: Others, leads: bool) -> Self {
         let table = Mutex::new(Table { others, leads, ..Table::default() });
-        Self { standby, table, has_had_alarm: false.into(), revision: 0.into(), news: Notify::new() }
+        let (has_had_alarm, revision, revisions, news) = Default::default();
+        Self { standby, table, has_had_alarm, revision, revisions, news }
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {
@@ -83,9 +88,14 @@ impl Partitions {
         self.revision.load(Ordering::Acquire)
     }
 
-    /// Raises the revision. Call it after the change.
-    pub(super) fn note_change(&self) {
-        self.revision.fetch_add(1, Ordering::Release);
+    pub(super) fn revisions(&self) -> MutexGuard<'_, Revisions> {
+        self.revisions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Raises the revisions. Call it after the change.
+    pub(super) fn note_change(&self, topic: &Arc<str>) {
+        let mut revisions = self.revisions();
+        revisions.insert(topic.clone(), self.revision.fetch_add(1, Ordering::Release) + 1);
     }
 
     /// `None`: none of them has an alarm.
@@ -96,30 +106,48 @@ impl Partitions {
     /// An event of a partition that is not listed has no effect.
     pub(super) fn send(&self, log: &TopicPartition, event: Event, now: Now) {
         if let Some(partition) = self.lock().partitions.get_mut(log) {
-            self.apply(partition, event, now);
+            self.apply(&log.0, partition, event, now);
         }
     }
 
     /// Sends each partition the event that `review` has for it.
-    pub(super) fn review(
+    pub(super) fn review(&self, now: Now, review: impl FnMut(&TopicPartition, &Partition) -> Option<Event>) {
+        self.review_range(.., now, review);
+    }
+
+    /// The same for the partitions of one topic.
+    pub(super) fn review_topic(
         &self,
+        topic: &Arc<str>,
+        now: Now,
+        review: impl FnMut(&TopicPartition, &Partition) -> Option<Event>,
+    ) {
+        self.review_range(keys(topic, i32::MAX), now, review);
+    }
+
+    fn review_range(
+        &self,
+        range: impl RangeBounds<TopicPartition>,
         now: Now,
         mut review: impl FnMut(&TopicPartition, &Partition) -> Option<Event>,
     ) {
-        for (log, partition) in &mut self.lock().partitions {
+        for (log, partition) in self.lock().partitions.range_mut(range) {
             if let Some(event) = review(log, partition) {
-                self.apply(partition, event, now);
+                self.apply(&log.0, partition, event, now);
             }
         }
     }
 
-    fn apply(&self, partition: &mut Partition, event: Event, now: Now) {
+    fn apply(&self, topic: &Arc<str>, partition: &mut Partition, event: Event, now: Now) {
         let before = Summary::of(partition);
+        let is_measurement = matches!(event, Event::Measured(..));
         let may_reword = matches!(event, Event::Returned(Err(_)));
         let (is_routine, custody) = (event.is_routine(partition), partition.custody.clone());
         partition.apply(event, self.standby, now);
-        if !is_routine || partition.custody != custody {
-            self.note_change();
+        if is_measurement && !is_routine {
+            self.revision.fetch_add(1, Ordering::Release);
+        } else if !is_routine || partition.custody != custody {
+            self.note_change(topic);
         }
         let after = Summary::of(partition);
         if after.needs_operator || after.is_cut {
@@ -141,9 +169,15 @@ impl Partitions {
         let table = &mut *self.lock();
         let before = (table.partitions.len(), table.is_listed);
         let is_busy = |partition: &Partition| !matches!(partition.owner, Owner::Survey | Owner::Peer);
-        table.partitions.retain(|(topic, index), partition| is_busy(partition) || *index < count(topic));
         for topic in topics {
             let indexes = 0..count(topic);
+            let surplus = (topic.clone(), indexes.end)..(topic.clone(), i32::MAX);
+            if table.partitions.extract_if(surplus, |_, partition| !is_busy(partition)).count() > 0 {
+                self.note_change(topic);
+            }
+            if table.partitions.range(keys(topic, i32::MAX)).next().is_none() {
+                self.revisions().remove(topic);
+            }
             if table.partitions.range(keys(topic, indexes.end)).count() == indexes.len() {
                 continue;
             }
@@ -151,10 +185,16 @@ impl Partitions {
                 table.partitions.entry((topic.clone(), index)).or_insert_with(|| {
                     let (mut partition, remark) =
                         (Partition::default(), remark(&table.others, &table.overflow, topic, index));
-                    self.apply(&mut partition, Event::Fleet(FleetEvent::Heard(remark, table.leads)), now);
+                    self.apply(
+                        topic,
+                        &mut partition,
+                        Event::Fleet(FleetEvent::Heard(remark, table.leads)),
+                        now,
+                    );
                     partition
                 });
             }
+            self.note_change(topic);
         }
         table.unaudited.retain(|topic| count(topic) > 0);
         table.is_listed |= is_up;
@@ -183,6 +223,7 @@ impl Partitions {
             for ((topic, index), partition) in &mut table.partitions {
                 let before = partition.custody.clone();
                 self.apply(
+                    topic,
                     partition,
                     Event::Fleet(FleetEvent::Heard(remark(others, &table.overflow, topic, *index), leads)),
                     now,
@@ -190,7 +231,7 @@ impl Partitions {
                 has_moves |= partition.custody != before;
                 if has_new_role && !leads && partition.memory.is_in_doubt() {
                     table.unaudited.insert(topic.clone());
-                    self.apply(partition, Event::AuditDue(false), now);
+                    self.apply(topic, partition, Event::AuditDue(false), now);
                 }
             }
         }
@@ -211,7 +252,7 @@ impl Partitions {
         *auditing = asked;
         for topic in &due {
             for (_, partition) in partitions.range_mut(keys(topic, i32::MAX)) {
-                self.apply(partition, Event::AuditDue(true), now);
+                self.apply(topic, partition, Event::AuditDue(true), now);
             }
         }
         !due.is_empty()
@@ -220,8 +261,12 @@ impl Partitions {
     pub(super) fn report(&self, term: u32) -> CopyReport {
         let table = &mut *self.lock();
         table.has_tried_all = table.has_tried_all || table.is_tried();
+        let is_listed = |partition: &Partition| {
+            partition.is_troubled() || partition.own_need().is_some() || partition.custody.is_taken()
+        };
+        let listed = Vec::from_iter(table.partitions.iter().filter(|(_, partition)| is_listed(partition)));
         let set = |is_in: fn(&Partition) -> bool| {
-            let found = table.partitions.iter().filter(|(_, partition)| is_in(partition));
+            let found = listed.iter().filter(|(_, partition)| is_in(partition));
             PartitionSet::of(found.map(|((topic, index), _)| (&**topic, *index)))
         };
         let is_audited = |topic: &&Arc<str>| {
@@ -232,7 +277,7 @@ impl Partitions {
             has_tried_all: table.has_tried_all,
             troubled: set(Partition::is_troubled),
             stopped: set(|partition| partition.own_need().is_some()),
-            reasons: table.reasons(),
+            reasons: reasons(&listed),
             taken: set(|partition| partition.custody.is_taken()),
             unaudited: table.unaudited.iter().take(REPORTED_TOPICS).cloned().collect(),
             audited: table.auditing.iter().filter(is_audited).cloned().collect(),
@@ -254,21 +299,6 @@ impl Table {
             _ => partition.is_tried,
         };
         self.is_listed && self.partitions.values().all(is_tried)
-    }
-
-    fn reasons(&self) -> BTreeMap<Arc<str>, Arc<str>> {
-        let mut reasons = BTreeMap::new();
-        let needs =
-            self.partitions.iter().filter_map(|((topic, _), partition)| Some((topic, partition.own_need()?)));
-        for (topic, why) in needs {
-            if reasons.len() < REPORTED_TOPICS && !reasons.contains_key(topic) {
-                reasons.insert(
-                    topic.clone(),
-                    String::from_iter(why.to_string().chars().take(READINESS_PROBLEM)).into(),
-                );
-            }
-        }
-        reasons
     }
 }
 
@@ -309,6 +339,19 @@ impl Drop for Partitions {
     fn drop(&mut self) {
         free_later(&mut self.lock().partitions);
     }
+}
+
+/// What an operator has to do, for the first topics.
+fn reasons(partitions: &[(&TopicPartition, &Partition)]) -> BTreeMap<Arc<str>, Arc<str>> {
+    let mut reasons = BTreeMap::new();
+    let needs = partitions.iter().filter_map(|((topic, _), partition)| Some((topic, partition.own_need()?)));
+    for (topic, why) in needs {
+        if reasons.len() < REPORTED_TOPICS && !reasons.contains_key(topic) {
+            let words = String::from_iter(why.to_string().chars().take(READINESS_PROBLEM));
+            reasons.insert(topic.clone(), words.into());
+        }
+    }
+    reasons
 }
 
 fn remark(others: &Others, overflow: &PartitionSet, topic: &str, index: i32) -> Remark {

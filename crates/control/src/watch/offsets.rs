@@ -2,7 +2,7 @@
 //! them.
 //!
 //! It has its own connections, and does not affect the health of brokers. Each broker has one request in flight at
-//! most. If a broker leads many partitions, each poll covers the next [`OFFSETS_POLL`] of them.
+//! most. If a broker leads many partitions, each poll covers the next [`OFFSETS_POLL`] of them, and as many of the lively ones.
 
 mod final_ends;
 mod policies;
@@ -27,7 +27,8 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    ops::Range,
     sync::Arc,
 };
 use tokio::{
@@ -124,6 +125,16 @@ struct Broker {
     /// Where the next poll begins.
     next_end: usize,
     next_start: usize,
+    next_lively: usize,
+}
+
+/// The partitions in one poll of a broker.
+struct Question {
+    logs: Arc<[TopicPartition]>,
+    ends: Range<usize>,
+    starts: Range<usize>,
+    /// Further ones whose ends are asked for.
+    lively: Vec<TopicPartition>,
 }
 
 /// The response of a broker.
@@ -131,6 +142,20 @@ struct Answer {
     connection: Connection,
     ends: Offsets,
     starts: Offsets,
+    lively: Offsets,
+}
+
+impl Broker {
+    fn next_question(&mut self, lively: &BTreeSet<Arc<str>>) -> Question {
+        let ends = turn(&mut self.next_end, self.logs.len(), OFFSETS_POLL);
+        let starts = turn(&mut self.next_start, self.logs.len(), STARTS_POLL);
+        let left_out = [&self.logs[..ends.start], &self.logs[ends.end..]];
+        let topics = left_out.into_iter().flat_map(|logs| logs.chunk_by(|a, b| a.0 == b.0));
+        let mut lively = Vec::from_iter(topics.filter(|logs| lively.contains(&logs[0].0)).flatten());
+        let turn = turn(&mut self.next_lively, lively.len(), OFFSETS_POLL);
+        let lively = Vec::from_iter(lively.drain(turn).cloned());
+        Question { logs: self.logs.clone(), ends, starts, lively }
+    }
 }
 
 impl Task {
@@ -199,8 +224,8 @@ impl Task {
         for (node, broker) in topology.brokers.iter().filter(|(_, b)| b.listed) {
             let Some(logs) = led.remove(node) else { continue };
             let (next_end, next_start) = before.get(node).map_or((0, 0), |b| (b.next_end, b.next_start));
-            let address = broker.address.clone();
-            self.brokers.insert(*node, Broker { address, logs: logs.into(), next_end, next_start });
+            let (address, logs) = (broker.address.clone(), logs.into());
+            self.brokers.insert(*node, Broker { address, logs, next_end, next_start, next_lively: 0 });
         }
         let brokers = &self.brokers;
         self.kept.retain(|node, (address, _)| brokers.get(node).is_some_and(|b| b.address == *address));
@@ -215,42 +240,36 @@ impl Task {
         let (begun, mut complete) = (self.clock.now(), !self.brokers.is_empty());
         self.full_round = None;
         self.steady_rounds.drain(..self.steady_rounds.len().saturating_sub(STEADY_ROUNDS));
-        let reads = self.ends.reads();
+        let (reads, lively) = (self.ends.reads(), self.ends.take_lively());
         let mut asked = JoinSet::new();
         for (node, broker) in &mut self.brokers {
-            let (node, address, logs) = (*node, broker.address.clone(), broker.logs.clone());
-            let ends = turn(&mut broker.next_end, logs.len(), OFFSETS_POLL);
-            let starts = turn(&mut broker.next_start, logs.len(), STARTS_POLL);
+            let (node, address, question) = (*node, broker.address.clone(), broker.next_question(&lively));
             let kept = self.kept.remove(&node).map(|(_, connection)| connection);
             let dialer = self.dialer.clone();
             asked.spawn(async move {
-                let parts = (&logs[ends.clone()], &logs[starts.clone()]);
                 let answer = async {
                     // A broken connection must not leave the ends unknown for another interval.
                     if kept.is_some()
-                        && let Ok(answer) = ask(&address, &dialer, kept, parts).await
+                        && let Ok(answer) = ask(&address, &dialer, kept, &question).await
                     {
                         return Ok(answer);
                     }
-                    ask(&address, &dialer, None, parts).await
+                    ask(&address, &dialer, None, &question).await
                 };
                 let answer = timeout(OFFSETS_INTERVAL, answer).await;
-                (node, address, logs, ends.start, starts.start, answer)
+                (node, address, question, answer)
             });
         }
         while let Some(joined) = asked.join_next().await {
-            let Ok((node, address, logs, ends_at, starts_at, answer)) = joined else { continue };
+            let Ok((node, address, question, answer)) = joined else { continue };
             complete &= matches!(answer, Ok(Ok(_)));
             match answer {
-                Ok(Ok(Answer { connection, ends, starts })) => {
-                    let place = |from: usize, (number, offset): &(usize, i64)| {
-                        let (topic, partition) = &logs[from + number];
-                        (topic, *partition, *offset)
-                    };
-                    led.asked += logs.len().min(ends_at + OFFSETS_POLL) - ends_at;
+                Ok(Ok(Answer { connection, ends, starts, lively })) => {
+                    led.asked += question.ends.len();
                     led.refused += ends.refused;
-                    self.ends.take_ends(ends.found.iter().map(|found| place(ends_at, found)));
-                    self.ends.take_starts(starts.found.iter().map(|found| place(starts_at, found)));
+                    let found = named(&question.logs[question.ends], &ends.found);
+                    self.ends.take_ends(found.chain(named(&question.lively, &lively.found)));
+                    self.ends.take_starts(named(&question.logs[question.starts], &starts.found));
                     self.kept.insert(node, (address, connection));
                 }
                 Ok(Err(error)) => tracing::debug!(broker = %address, "no end offsets: {error}"),
@@ -283,7 +302,7 @@ fn led(topology: &Topology, ends: &LogEndOffsets) -> BTreeMap<NodeId, Vec<TopicP
 }
 
 /// The next `many` of `all` partitions. After the last one it starts again.
-fn turn(next: &mut usize, all: usize, many: usize) -> std::ops::Range<usize> {
+fn turn(next: &mut usize, all: usize, many: usize) -> Range<usize> {
     let from = if *next < all { *next } else { 0 };
     let until = all.min(from + many);
     // Otherwise the poll after a new partition would cover only that one.
@@ -291,21 +310,47 @@ fn turn(next: &mut usize, all: usize, many: usize) -> std::ops::Range<usize> {
     from..until
 }
 
+/// The offsets that were found for these logs, each with its topic and partition.
+fn named<'a>(
+    logs: &'a [TopicPartition],
+    found: &'a [(usize, i64)],
+) -> impl Iterator<Item = (&'a Arc<str>, i32, i64)> {
+    found.iter().map(|(number, offset)| (&logs[*number].0, logs[*number].1, *offset))
+}
+
 async fn ask(
     broker: &Address,
     dialer: &Dialer,
     kept: Option<Connection>,
-    (ends, starts): (&[TopicPartition], &[TopicPartition]),
+    Question { logs, ends, starts, lively }: &Question,
 ) -> Result<Answer, CallError> {
     let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
-    let ends = Admin::Broker(&mut connection).poll(ends, END).await?;
-    let starts = Admin::Broker(&mut connection).poll(starts, START).await?;
-    Ok(Answer { connection, ends, starts })
+    let mut admin = Admin::Broker(&mut connection);
+    let ends = admin.poll(&logs[ends.clone()], END).await?;
+    let starts = admin.poll(&logs[starts.clone()], START).await?;
+    let lively = if lively.is_empty() { Offsets::default() } else { admin.poll(lively, END).await? };
+    Ok(Answer { connection, ends, starts, lively })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::turn;
+    use super::*;
+
+    #[test]
+    fn each_poll_of_a_large_broker_has_the_topics_that_grow_and_no_other_twice() {
+        let topic = |number: usize| Arc::<str>::from(format!("t{number}"));
+        let logs = (0..3 * OFFSETS_POLL).map(|number| (topic(number), 0)).collect();
+        let address = "127.0.0.1:1".parse().expect("an address");
+        let mut broker = Broker { address, logs, next_end: 0, next_start: 0, next_lively: 0 };
+        let (ends, written, behind) =
+            (LogEndOffsets::default(), topic(OFFSETS_POLL), topic(2 * OFFSETS_POLL));
+        ends.note_batch(Some((&written, 0)), 1);
+        ends.note_lively(&behind);
+
+        let further = [(); 3].map(|()| broker.next_question(&ends.take_lively()).lively);
+
+        assert_eq!(further, [vec![(written.clone(), 0), (behind, 0)], vec![], vec![(written, 0)]]);
+    }
 
     #[test]
     fn a_broker_with_many_partitions_is_asked_for_all_of_them_in_turn() {

@@ -3,7 +3,7 @@
 use super::{CleanupPolicies, Growth, LogOffsets, growth::Notes, topology::is_cluster_local};
 use crate::{Now, limits};
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -32,6 +32,8 @@ struct Known {
     /// When the last rounds of polls began that have read any end, each with `reads` before it.
     rounds: VecDeque<(Now, i64)>,
     growth: Notes,
+    /// See [`LogEndOffsets::note_lively`].
+    lively: BTreeSet<Arc<str>>,
 }
 
 impl Known {
@@ -115,6 +117,19 @@ impl LogEndOffsets {
         self.known().growth.note_batch(place, records);
     }
 
+    /// The logs of a topic are about to grow, because its copy is behind.
+    pub fn note_lively(&self, topic: &Arc<str>) {
+        self.known().lively.insert(topic.clone());
+    }
+
+    /// The topics that the next poll must not leave out: those noted since the last call, and those that have grown lately.
+    pub fn take_lively(&self) -> BTreeSet<Arc<str>> {
+        let known = &mut *self.known();
+        let mut lively = std::mem::take(&mut known.lively);
+        lively.extend(known.growth.topics().cloned());
+        lively
+    }
+
     /// What this instance has noted; `None`: it has not polled since the notes began, or they are incomplete.
     pub fn growth(&self, now: Now) -> Option<Growth> {
         self.known().growth.growth(now)
@@ -180,6 +195,13 @@ impl LogEndOffsets {
         known.ends.get(topic, partition).filter(|_| known.read_in.get(topic, partition) > Some(reads))
     }
 
+    /// Like [`end`](Self::end), if a round of polls has read it that began after this time. A round covers only a part of a large broker.
+    pub fn end_since(&self, topic: &str, partition: i32, since: Now) -> Option<i64> {
+        let known = self.known();
+        let (_, reads) = known.rounds.get(known.rounds.partition_point(|(began, _)| *began <= since))?;
+        known.ends.get(topic, partition).filter(|_| known.read_in.get(topic, partition) > Some(*reads))
+    }
+
     /// [`end_after`](Self::end_after) for all partitions of these topics.
     pub fn ends_after<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>, reads: i64) -> LogOffsets {
         self.known().ends_after(topics, reads)
@@ -219,6 +241,21 @@ impl LogEndOffsets {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_round_vouches_only_for_the_ends_that_it_has_read() {
+        let (ends, topic) = (LogEndOffsets::default(), Arc::from("a"));
+        ends.track_all();
+        for (second, partition) in [(1, 0), (3, 1)] {
+            let began = (Now::from_secs(second), ends.reads());
+            ends.take_ends([(&topic, partition, 5)].into_iter());
+            ends.end_round(began, began.0);
+        }
+
+        let since = |second| [0, 1].map(|partition| ends.end_since("a", partition, Now::from_secs(second)));
+
+        assert_eq!([0, 2, 3].map(since), [[Some(5); 2], [None, Some(5)], [None; 2]]);
+    }
 
     #[test]
     fn an_end_that_a_later_poll_has_missed_is_not_recent() {

@@ -131,6 +131,11 @@ impl Notes {
         }
     }
 
+    /// The topics with a new end or batch in either period. Some are there several times.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        [&self.older, &self.newer].into_iter().flat_map(|of| of.ends.topics().chain(of.sent.topics()))
+    }
+
     pub(super) fn retain(&mut self, keep: impl Fn(&str) -> bool) {
         let periods =
             [&mut self.older, &mut self.newer].into_iter().flat_map(|of| [&mut of.ends, &mut of.sent]);

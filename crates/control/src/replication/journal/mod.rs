@@ -116,12 +116,11 @@ impl Link {
                 && !self.is_excepted(&topic.name)
                 && view.has_settings_copied(&topic.name)
         });
-        let mut all =
-            Vec::from_iter(topics.flat_map(|topic| {
-                (0..).take(topic.partitions.len()).map(|index| (topic.name.clone(), index))
-            }));
-        all.sort();
-        all
+        let mut topics = Vec::from_iter(topics);
+        topics.sort_by_key(|topic| &topic.name);
+        let all = topics.into_iter();
+        all.flat_map(|topic| (0..).take(topic.partitions.len()).map(|index| (topic.name.clone(), index)))
+            .collect()
     }
 
     /// See [`Holders::commits_after`](pointsman_core::producers::holders::Holders::commits_after).

@@ -97,7 +97,12 @@ impl Copying {
         self.checked_starts
             .as_ref()
             .is_some_and(|checked| starts(link, view, log).eq(checked.iter().copied()))
-            && link.target.cluster.ends.end(topic, *index).is_none_or(|end| end == self.cursor.offset)
+            && link
+                .target
+                .cluster
+                .ends
+                .end_since(topic, *index, self.active_at)
+                .is_none_or(|end| end == self.cursor.offset)
             && (view.wants)(topic)
     }
 

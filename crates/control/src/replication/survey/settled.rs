@@ -1,23 +1,17 @@
 //! A survey that has found nothing to do visits the partitions again only after a change.
 
 use crate::replication::{grounds::Grounds, link::Link};
-use pointsman_core::Now;
-use std::time::Duration;
-
-/// It visits them after this time in any case.
-const LONGEST: Duration = Duration::from_secs(5);
 
 /// What was so before a visit that has found nothing to do.
 pub(super) struct Settled {
     grounds: Grounds,
     /// For each topic of the active cluster: whether it is to be copied.
     wanted: Vec<bool>,
-    until: Now,
 }
 
 impl Settled {
     pub(super) fn new(link: &Link) -> Self {
-        Self { grounds: Grounds::of(link), wanted: wanted(link), until: link.now() + LONGEST }
+        Self { grounds: Grounds::of(link), wanted: wanted(link) }
     }
 
     /// Whether a further visit would find nothing either.
@@ -26,10 +20,7 @@ impl Settled {
             let mut marks = link.synchronous.iter().map(|(_, marks)| marks.wanted());
             marks.any(|needs| needs.keys().any(|(log, _)| link.needs_check(log)))
         };
-        link.now() < self.until
-            && self.grounds == Grounds::of(link)
-            && self.wanted == wanted(link)
-            && !awaits_check()
+        self.grounds == Grounds::of(link) && self.wanted == wanted(link) && !awaits_check()
     }
 }
 

@@ -121,3 +121,35 @@ fn the_leader_has_each_partition_that_a_follower_leaves_to_it_however_many_it_ta
     assert!(taken(&follower).len() > 600);
     assert_eq!(taken(&leader), taken(&follower));
 }
+
+#[test]
+fn only_news_of_its_own_partitions_raise_the_revision_of_a_topic() {
+    let (table, other) = (table(true), (Arc::from("other"), 0));
+    table.list([&other.0].into_iter(), |_| 1, true, NOW);
+    let raises = |log: &TopicPartition, event| {
+        let before = table.revisions()["orders"];
+        table.send(log, event, NOW);
+        table.revisions()["orders"] > before
+    };
+
+    assert!(!raises(&other, Event::Cut));
+    assert!(!raises(&orders(), Event::Lane(LaneEvent::Advanced(CURSOR))));
+    assert!(!raises(&orders(), Event::Measured(Default::default(), Now::from_secs(3))));
+    assert!(!raises(&orders(), Event::Fleet(FleetEvent::Heard(Remark::default(), true))));
+    assert!(raises(&orders(), Event::Cut));
+}
+
+#[test]
+fn a_topic_keeps_its_revision_until_its_last_partition_has_left_its_task() {
+    let table = table(true);
+    let is_known_without_topic = || {
+        table.list([&orders().0].into_iter(), |_| 0, true, NOW);
+        table.revisions().contains_key("orders")
+    };
+    table.send(&orders(), Event::Survey(SurveyEvent::Audits), NOW);
+    assert!(is_known_without_topic());
+
+    table.send(&orders(), Event::Returned(Ok(())), NOW);
+
+    assert!(!is_known_without_topic() && table.read().is_empty());
+}

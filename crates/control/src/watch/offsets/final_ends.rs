@@ -148,7 +148,7 @@ impl Task {
 }
 
 fn named((logs, found): &Answer) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
-    found.iter().map(|(number, offset)| (&logs[*number].0, logs[*number].1, *offset))
+    super::named(logs, found)
 }
 
 /// That offset of all these logs, each with its index.

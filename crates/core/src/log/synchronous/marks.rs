@@ -198,7 +198,7 @@ impl Marks {
     }
 
     /// Forgets the epochs of partitions that are gone.
-    pub fn forget_epochs(&self, is_gone: impl Fn(&PartitionId) -> bool) {
+    pub fn forget_epochs(&self, mut is_gone: impl FnMut(&PartitionId) -> bool) {
         lock(&self.0).epochs.retain(|of, _| !is_gone(of));
     }
 
@@ -216,7 +216,7 @@ impl Marks {
     }
 
     /// Forgets the marks and the needs of some partitions. Whoever still waits is woken, and asks again.
-    pub fn forget(&self, is_stale: impl Fn(&PartitionId) -> bool) {
+    pub fn forget(&self, mut is_stale: impl FnMut(&PartitionId) -> bool) {
         let mut table = lock(&self.0);
         let before = table.copied.len();
         table.copied.retain(|of, _| !is_stale(of));
