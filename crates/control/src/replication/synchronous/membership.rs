@@ -26,6 +26,8 @@ use tokio::{
 
 /// The pause between two attempts to join, at first and at most.
 const RETRY: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
+/// An attempt finds the mark of each partition anew. For each so many it gets one more timeout, and one more pause follows it.
+const MANY_PARTITIONS: usize = 10_000;
 /// Time between two copies of all offsets. That also finds a partition without a copy that no client uses.
 const REFRESH: Duration = Duration::from_secs(10);
 /// A wait is checked so often within the timeout.
@@ -63,7 +65,7 @@ pub(super) async fn join(standby: Standby) {
             standby.marks.forget(|_| true);
             standby.vote(Vote::Behind(why));
         }
-        sleep(pause).await;
+        sleep(pause * (1 + standby.size())).await;
         pause = (pause + pause / 4).min(RETRY[1]);
     }
 }
@@ -87,8 +89,8 @@ pub(super) async fn time_waits(standby: Standby) {
         else {
             return;
         };
-        marks.forget(|of| has_left || !standby.is_current(of) || link.is_excepted(&of.0.0));
-        marks.forget_epochs(|partition| !standby.is_current(partition));
+        marks.forget(by_topic(|of| has_left || !standby.is_current(of) || link.is_excepted(&of.0.0)));
+        marks.forget_epochs(by_topic(|partition| !standby.is_current(partition)));
         waits.retain(|of, (wanted, _)| {
             is_awaited && marks.copied(of) < wanted.number && !link.is_excepted(&of.0.0)
         });
@@ -126,6 +128,15 @@ pub(super) async fn time_waits(standby: Standby) {
     }
 }
 
+/// Asks a question about a topic only once for adjacent partitions.
+fn by_topic(question: impl Fn(&PartitionId) -> bool) -> impl FnMut(&PartitionId) -> bool {
+    let mut last = None::<(PartitionId, bool)>;
+    move |of @ ((topic, _), id)| {
+        last.take_if(|(((known, _), known_id), _)| known != topic || known_id != id);
+        last.get_or_insert_with(|| (of.clone(), question(of))).1
+    }
+}
+
 impl Standby {
     /// First a trial that no client waits for. Then all instances wait for the standby, and it gets what they have answered before.
     async fn enter(&self, target: &mut Brokers) -> Result<(), String> {
@@ -148,6 +159,10 @@ impl Standby {
         if self.link.has_journal() {
             adoption::prepare(self, target).await.map_err(Fault::words)?;
         }
+        if let size @ 1.. = self.size() {
+            // The time for that says nothing about the pace of the copy, so it comes before the trial.
+            self.finishes(Job::Stable, self.timeout() * size).await;
+        }
         tokio::select! {
             biased;
             caught_up = self.catch_up() => caught_up?,
@@ -165,6 +180,11 @@ impl Standby {
         self.vote(Vote::InSync(generation, reply));
         let _ = stored.await;
         Ok(())
+    }
+
+    /// The partitions of the copy, in units of [`MANY_PARTITIONS`].
+    fn size(&self) -> u32 {
+        u32::try_from(self.link.partitions().len() / MANY_PARTITIONS).unwrap_or(0)
     }
 
     async fn catch_up(&self) -> Result<(), String> {
