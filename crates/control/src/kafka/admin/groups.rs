@@ -278,6 +278,23 @@ impl crate::kafka::Connection {
         answers.iter().map(|of| check(ApiKey::FIND_COORDINATOR, of).map(|()| of.i32("NodeId"))).collect()
     }
 
+    /// The same in one request (KIP-699). `None`: as for [`Self::committed_together`].
+    pub(crate) async fn coordinators_together(
+        &mut self,
+        groups: &[Arc<str>],
+    ) -> Result<Option<Vec<i32>>, CallError> {
+        let keys = Vec::from_iter(groups.iter().map(|group| Value::from(&**group)));
+        let request = Struct::new().with("CoordinatorKeys", keys);
+        let answer = match self.call(ApiKey::FIND_COORDINATOR, 4..=4, &request).await {
+            Err(CallError::Protocol(_)) => return Ok(None),
+            answer => answer?,
+        };
+        check_all(ApiKey::FIND_COORDINATOR, &answer)?;
+        let mut nodes = BTreeMap::new();
+        nodes.extend(answer.structs("Coordinators").map(|part| (part.str("Key"), part.i32("NodeId"))));
+        Ok(groups.iter().map(|group| nodes.get(&**group).copied()).collect())
+    }
+
     pub(crate) async fn committed_all(
         &mut self,
         groups: &[Arc<str>],
@@ -304,8 +321,8 @@ impl crate::kafka::Connection {
             answer => answer?,
         };
         // The response may have another order.
-        let part = |group: &Arc<str>| answer.structs("Groups").find(|part| part.str("GroupId") == &**group);
-        Ok(groups.iter().map(|group| part(group).map(committed)).collect())
+        let parts = BTreeMap::from_iter(answer.structs("Groups").map(|part| (part.str("GroupId"), part)));
+        Ok(groups.iter().map(|group| parts.get(&**group).copied().map(committed)).collect())
     }
 
     pub(crate) async fn commit_all(

@@ -8,6 +8,8 @@ use std::{collections::BTreeMap, sync::Arc};
 pub(crate) const PIPELINED: usize = 64;
 /// More groups than these are read in one request. A broker serves the requests of a connection one after another.
 const READ_APART: usize = 16;
+/// Groups in such a request at most. Round trips decide how long a read of all groups takes.
+const TOGETHER: usize = 16 * PIPELINED;
 /// Coordinators that are remembered.
 const KNOWN: usize = 100_000;
 
@@ -206,6 +208,12 @@ impl Coordinators {
             self.nodes.clear();
         }
         groups.retain(|group| !self.nodes.contains_key(group));
+        for some in groups.chunks(TOGETHER).filter(|some| some.len() > PIPELINED) {
+            let (side, connection) = self.brokers.connection(self.brokers.side.controller()).await?;
+            let Some(nodes) = side.ask(connection.coordinators_together(some)).await? else { break };
+            self.nodes.extend(some.iter().cloned().zip(nodes));
+        }
+        groups.retain(|group| !self.nodes.contains_key(group));
         for some in groups.chunks(PIPELINED) {
             let (side, connection) = self.brokers.connection(self.brokers.side.controller()).await?;
             self.nodes.extend(some.iter().cloned().zip(side.ask(connection.coordinators(some)).await?));
@@ -223,9 +231,15 @@ async fn call_one(
     let mut answers = Vec::new();
     match call {
         Call::Read(only_stable) => {
-            for some in groups.chunks(PIPELINED) {
-                let names = Vec::from_iter(some.iter().map(|(group, _)| group.clone()));
-                answers.extend(read_some(brokers, node, &names, only_stable).await?);
+            let names = Vec::from_iter(groups.iter().map(|(group, _)| group.clone()));
+            for many in names.chunks(TOGETHER).take_while(|many| many.len() > PIPELINED) {
+                let (side, connection) = brokers.connection(node).await?;
+                let read = side.ask(connection.committed_together(many, only_stable)).await?;
+                let Some(read) = read else { break };
+                answers.extend(read);
+            }
+            for some in names[answers.len()..].chunks(PIPELINED) {
+                answers.extend(read_some(brokers, node, some, only_stable).await?);
             }
         }
         Call::Write => {
@@ -300,7 +314,7 @@ mod tests {
 
     #[tokio::test]
     async fn many_groups_share_a_request_in_any_order_and_few_do_not() {
-        assert_eq!(requests(east(), 3 * PIPELINED, |groups| groups.reverse()).await, 3);
+        assert_eq!(requests(east(), 2 * TOGETHER + PIPELINED, |groups| groups.reverse()).await, 3);
         assert_eq!(requests(east(), READ_APART, |_| ()).await, READ_APART);
     }
 
@@ -314,5 +328,27 @@ mod tests {
         assert_eq!(requests(ClusterSpec { has_topic_ids: false, ..east() }, 20, |_| ()).await, 20);
         assert_eq!(requests(east(), 20, |groups| groups.truncate(19)).await, 1 + 20);
         assert_eq!(requests(east(), 20, enlarge).await, 1 + 20);
+        assert_eq!(requests(east(), 2 * PIPELINED, |groups| groups.truncate(PIPELINED)).await, 1 + 2);
+    }
+
+    #[tokio::test]
+    async fn many_groups_share_the_search_for_their_coordinators() {
+        let spec = east();
+        let node = spec.base_node_id;
+        let cluster = Cluster::start(spec).await.expect("a sandbox");
+        let mut coordinators = Coordinators::new(&Side::of_one_broker(node, cluster.addresses()[0].port()));
+        // A cluster creates its log of offsets at the first question.
+        let first = async { while coordinators.find(vec!["first".into()]).await.is_err() {} };
+        timeout(COPY_REQUEST, first).await.expect("a coordinator");
+        let count = Arc::new(AtomicUsize::new(0));
+        let counted = count.clone();
+        let action = Action::Alter(Arc::new(move |_: &mut Struct| _ = counted.fetch_add(1, SeqCst)));
+        cluster.inject(Injected { api: ApiKey::FIND_COORDINATOR.0, broker: None, times: usize::MAX, action });
+        let groups = Vec::from_iter((0..TOGETHER + 2).map(|at| Arc::from(format!("g{at}"))));
+
+        coordinators.find(groups.clone()).await.expect("all coordinators");
+
+        assert!(groups.iter().all(|group| coordinators.node(group) == Some(node)));
+        assert_eq!(count.load(SeqCst), 1 + 2);
     }
 }

@@ -25,6 +25,8 @@ pub(super) const WAIT_MS: u16 = 250;
 pub(super) const QUIET_WAIT_MS: u16 = 5_000;
 /// No partition is idle in an asynchronous lane of so many, or in a synchronous copy of so many.
 pub(super) const ALWAYS_FETCHED: usize = 100;
+/// When more partitions can become idle, the quiet Fetch is given up and begins anew with them. That is cheaper than the busy ones until it ends.
+const MANY_RESTING: usize = 1_000;
 /// A partition is idle after so long without a record.
 pub(super) const IDLE_AFTER: Duration = Duration::from_secs(30);
 /// The same if it has had none since it joined the lane, or was woken.
@@ -145,9 +147,7 @@ impl Lane {
         self.wake_unmarked();
         let (reads, now) = (self.source.cluster.ends.reads(), self.link.now());
         let is_polled = replace(&mut self.idle_compared, reads) != reads;
-        // A partition becomes idle only before a quiet Fetch begins, so that some Fetch always names it.
-        let may_rest = !self.quiet.is_fetching();
-        let renews_quiet = self.is_synchronous() && may_rest && !self.idle.is_empty();
+        let renews_quiet = self.is_synchronous() && !self.quiet.is_fetching() && !self.idle.is_empty();
         if !is_polled && !renews_quiet {
             return;
         }
@@ -163,10 +163,17 @@ impl Lane {
             |(topic, index): &TopicPartition, of: &Copying| ends.end(topic, *index) == Some(of.rest.real);
         self.partitions.extend(self.idle.extract_if(.., |log, of| !is_copied(log, of)));
         let link = &self.link;
-        let is_idle = |log: &_, of: &mut Copying| {
-            may_rest && now >= of.idle_at && is_copied(log, of) && !of.lacks_mark(link, log)
-        };
-        for (log, copying) in self.partitions.extract_if(.., is_idle) {
+        let is_idle =
+            |log: &_, of: &Copying| now >= of.idle_at && is_copied(log, of) && !of.lacks_mark(link, log);
+        if self.quiet.is_fetching()
+            && self.partitions.len() > MANY_RESTING
+            && self.partitions.iter().filter(|(log, of)| is_idle(log, of)).count() > MANY_RESTING
+        {
+            self.quiet.close();
+        }
+        // A partition becomes idle only before a quiet Fetch begins, so that some Fetch always names it.
+        let may_rest = !self.quiet.is_fetching();
+        for (log, copying) in self.partitions.extract_if(.., |log, of| may_rest && is_idle(log, of)) {
             // It may never have been fetched.
             self.link.advance(&log, copying.cursor);
             self.idle.insert(log, Copying { checked_starts: None, ..copying });
@@ -184,8 +191,8 @@ impl Lane {
         };
         let losses = marks.losses();
         if replace(&mut self.lost_marks, losses) != losses {
-            let unmarked = self.idle.iter().filter(|(log, of)| of.lacks_mark(&self.link, log));
-            Vec::from_iter(unmarked.map(|(log, _)| log.clone())).iter().for_each(|log| self.wake(log));
+            // They are idle again as soon as they have it.
+            self.partitions.extend(self.idle.extract_if(.., |log, of| of.lacks_mark(&self.link, log)));
         }
     }
 }
