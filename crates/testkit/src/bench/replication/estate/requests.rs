@@ -130,7 +130,9 @@ impl Requests {
                     batch::decode(&batches, from).map_err(|e| format!("{}:{index}: {e}", topic.name))?;
                 all[index as usize].extend(decoded.records);
                 let next = decoded.next_offset.unwrap_or(from);
-                unread.extend((next < partition.int("HighWatermark")).then_some((index, next)));
+                // An answer without records may leave the end unknown.
+                let end = partition.int("HighWatermark");
+                unread.extend((end < 0 || next < end).then_some((index, next)));
             }
         }
         Ok(all)
