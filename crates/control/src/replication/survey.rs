@@ -288,7 +288,7 @@ impl Survey {
             .map(|(log, of)| (of.due, log.clone()))
             .collect();
         all.sort();
-        let round = ROUND.max(self.link.partitions().len() / MOST_ROUNDS);
+        let round = ROUND.max(self.link.partitions().len().div_ceil(MOST_ROUNDS));
         let mut due: Vec<TopicPartition> = all.into_iter().take(round).map(|(_, log)| log).collect();
         due.sort();
         let topics: BTreeSet<Arc<str>> = due.iter().map(|(topic, _)| topic.clone()).collect();

@@ -139,7 +139,8 @@ struct Question {
 
 /// The response of a broker.
 struct Answer {
-    connection: Connection,
+    /// `None`: the question about the lively ones has failed.
+    connection: Option<Connection>,
     ends: Offsets,
     starts: Offsets,
     lively: Offsets,
@@ -155,6 +156,17 @@ impl Broker {
         let turn = turn(&mut self.next_lively, lively.len(), OFFSETS_POLL);
         let lively = Vec::from_iter(lively.drain(turn).cloned());
         Question { logs: self.logs.clone(), ends, starts, lively }
+    }
+}
+
+impl Answer {
+    /// It has a deadline of its own, so that a broker that is too slow for both still gets all of its partitions polled in turn.
+    async fn add_lively(&mut self, logs: &[TopicPartition]) {
+        let Some(mut connection) = self.connection.take_if(|_| !logs.is_empty()) else { return };
+        let found = timeout(OFFSETS_INTERVAL, Admin::Broker(&mut connection).poll(logs, END)).await;
+        if let Ok(Ok(found)) = found {
+            (self.lively, self.connection) = (found, Some(connection));
+        }
     }
 }
 
@@ -256,7 +268,10 @@ impl Task {
                     }
                     ask(&address, &dialer, None, &question).await
                 };
-                let answer = timeout(OFFSETS_INTERVAL, answer).await;
+                let mut answer = timeout(OFFSETS_INTERVAL, answer).await;
+                if let Ok(Ok(answer)) = &mut answer {
+                    answer.add_lively(&question.lively).await;
+                }
                 (node, address, question, answer)
             });
         }
@@ -270,7 +285,7 @@ impl Task {
                     let found = named(&question.logs[question.ends], &ends.found);
                     self.ends.take_ends(found.chain(named(&question.lively, &lively.found)));
                     self.ends.take_starts(named(&question.logs[question.starts], &starts.found));
-                    self.kept.insert(node, (address, connection));
+                    self.kept.extend(connection.map(|connection| (node, (address, connection))));
                 }
                 Ok(Err(error)) => tracing::debug!(broker = %address, "no end offsets: {error}"),
                 Err(_) => tracing::debug!(broker = %address, "no end offsets within {OFFSETS_INTERVAL:?}"),
@@ -322,19 +337,20 @@ async fn ask(
     broker: &Address,
     dialer: &Dialer,
     kept: Option<Connection>,
-    Question { logs, ends, starts, lively }: &Question,
+    Question { logs, ends, starts, .. }: &Question,
 ) -> Result<Answer, CallError> {
     let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
     let mut admin = Admin::Broker(&mut connection);
     let ends = admin.poll(&logs[ends.clone()], END).await?;
     let starts = admin.poll(&logs[starts.clone()], START).await?;
-    let lively = if lively.is_empty() { Offsets::default() } else { admin.poll(lively, END).await? };
-    Ok(Answer { connection, ends, starts, lively })
+    Ok(Answer { connection: Some(connection), ends, starts, lively: Offsets::default() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pointsman_sandbox::{Action, Cluster, ClusterSpec, Injected};
+    use pointsman_wire::ApiKey;
 
     #[test]
     fn each_poll_of_a_large_broker_has_the_topics_that_grow_and_no_other_twice() {
@@ -350,6 +366,28 @@ mod tests {
         let further = [(); 3].map(|()| broker.next_question(&ends.take_lively()).lively);
 
         assert_eq!(further, [vec![(written.clone(), 0), (behind, 0)], vec![], vec![(written, 0)]]);
+    }
+
+    #[tokio::test]
+    async fn a_failed_question_about_lively_partitions_leaves_the_other_ends() {
+        let cluster = Cluster::start(ClusterSpec::new("east", 1)).await.expect("a sandbox");
+        cluster.create_topic("orders", 2, 1, &[]).expect("a topic");
+        let address = cluster.addresses()[0].to_string().parse().expect("an address");
+        let (logs, lively) = ([("orders".into(), 0)].into(), vec![("orders".into(), 1)]);
+        let question = Question { logs, ends: 0..1, starts: 0..1, lively };
+        let mut found = Vec::new();
+
+        for fails in [false, true] {
+            let mut answer = ask(&address, &Dialer::default(), None, &question).await.expect("an answer");
+            if fails {
+                let (api, action) = (ApiKey::LIST_OFFSETS.0, Action::Close);
+                cluster.inject(Injected { api, broker: None, times: 1, action });
+            }
+            answer.add_lively(&question.lively).await;
+            found.push((answer.ends.found.len(), answer.lively.found.len(), answer.connection.is_some()));
+        }
+
+        assert_eq!(found, [(1, 1, true), (1, 0, false)]);
     }
 
     #[test]

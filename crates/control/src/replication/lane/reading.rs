@@ -165,9 +165,10 @@ impl Lane {
         let link = &self.link;
         let is_idle =
             |log: &_, of: &Copying| now >= of.idle_at && is_copied(log, of) && !of.lacks_mark(link, log);
-        if self.quiet.is_fetching()
-            && self.partitions.len() > MANY_RESTING
-            && self.partitions.iter().filter(|(log, of)| is_idle(log, of)).count() > MANY_RESTING
+        // The marks of an excepted topic are forgotten again and again, so it would not rest for long.
+        let resting =
+            self.partitions.iter().filter(|(log, of)| is_idle(log, of) && !link.is_excepted(&log.0));
+        if self.quiet.is_fetching() && self.partitions.len() > MANY_RESTING && resting.count() > MANY_RESTING
         {
             self.quiet.close();
         }
