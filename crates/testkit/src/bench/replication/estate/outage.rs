@@ -65,8 +65,11 @@ impl Outage<'_> {
     /// Each record is at its offset, and each group has its commit.
     fn check_quiet(&self, ends: &[i64]) -> Result<(), String> {
         let mut client = Requests::connect(self.subject.entrances[0], self.options.patience)?;
+        let mut read_to_end = BTreeSet::new();
         for (topic, expected) in self.clusters.topics.iter().zip(ends) {
             let partitions = client.read(topic)?;
+            let single = (0_u32..).zip(&partitions).filter(|(_, records)| records.len() == 1);
+            read_to_end.extend(single.map(|(index, _)| (&*topic.name, index)));
             let in_place = partitions.iter().flat_map(|records| (0..).zip(records));
             let count = in_place.filter(|(offset, record)| record.offset == *offset).count();
             if i64::try_from(count) != Ok(*expected)
@@ -81,6 +84,10 @@ impl Outage<'_> {
         for (group, topic, index) in self.clusters.groups(self.options) {
             match client.committed(&group, topic, index)? {
                 1 => {}
+                // A group that has read everything stands at the end, also behind a gap.
+                offset
+                    if read_to_end.contains(&(topic, index))
+                        && offset == client.end_of(topic, index..index + 1)? => {}
                 offset => return Err(format!("group {group} has the commit {offset}, expected 1")),
             }
         }

@@ -84,12 +84,17 @@ impl Requests {
 
     /// The sum of a topic's end offsets. It waits for the topic.
     pub(super) fn end(&mut self, topic: &Topic) -> Result<i64, String> {
+        self.end_of(&topic.name, 0..topic.partitions)
+    }
+
+    /// The same for some partitions.
+    pub(super) fn end_of(&mut self, topic: &str, partitions: Range<u32>) -> Result<i64, String> {
         let partition = |index: u32| {
             let indexed = Struct::new().with("PartitionIndex", index);
             indexed.with("CurrentLeaderEpoch", -1).with("Timestamp", LATEST)
         };
-        let partitions = Vec::from_iter((0..topic.partitions).map(partition));
-        let entry = Struct::new().with("Name", &*topic.name).with("Partitions", partitions);
+        let partitions = Vec::from_iter(partitions.map(partition));
+        let entry = Struct::new().with("Name", topic).with("Partitions", partitions);
         let answer =
             self.call(LIST_OFFSETS, &Struct::new().with("ReplicaId", -1).with("Topics", vec![entry]))?;
         let found = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
