@@ -1,7 +1,10 @@
 //! More partitions, groups and late records than one lane, one request or one pass takes.
 
-use super::{client::*, world::*};
-use pointsman_core::limits::{COPY_LANE_PARTITIONS, COPY_LATE_BYTES};
+use super::{client::*, readiness::alter, world::*};
+use pointsman_core::{
+    limits::{COPY_LANE_PARTITIONS, COPY_LATE_BYTES},
+    support::error::COORDINATOR_NOT_AVAILABLE,
+};
 use pointsman_sandbox::{Action, Injected};
 use pointsman_wire::{ApiKey, Struct};
 use std::sync::{Arc, Mutex};
@@ -86,6 +89,29 @@ fn the_commits_of_many_groups_follow_and_have_no_age_while_the_standby_refuses_o
     assert_eq!(copied(1), groups.len());
     groups.iter().for_each(|group| world.client.commit(group, ORDERS, 3));
     until_eq(|| copied(3), &groups.len());
+}
+
+#[test]
+fn commits_have_no_age_until_the_old_ones_of_a_newly_copied_topic_have_followed() {
+    let (world, late) = (World::new(2), ("late", 0));
+    let groups = Vec::from_iter((0..250).map(|at| format!("group-{at}")));
+    world.create_uncopyable(late);
+    world.direct[PRIMARY].write(late, "a b");
+    groups.iter().for_each(|group| world.direct[PRIMARY].commit(group, late, 1));
+    let world = world.start();
+    let has_age = || progress(&world.instances[0], SECONDARY)["commits_age_seconds"].is_u64();
+    until_eq(has_age, &true);
+    let answer_again = alter(&world.clusters[SECONDARY], ApiKey::OFFSET_FETCH, |answer| {
+        answer.set("ErrorCode", COORDINATOR_NOT_AVAILABLE);
+        answer.structs_mut("Groups").for_each(|group| group.set("ErrorCode", COORDINATOR_NOT_AVAILABLE));
+    });
+
+    world.direct[SECONDARY].delete(late.0);
+
+    until_eq(has_age, &false);
+    answer_again();
+    until_eq(has_age, &true);
+    assert!(groups.iter().all(|group| world.direct[SECONDARY].committed(group, late) != -1));
 }
 
 /// Writes so much that a delivery needs three passes, and returns the keys with empty values.

@@ -17,7 +17,7 @@ use losses::Readings;
 use pointsman_core::{
     Now, TopicPartition,
     fleet::facts::Fact,
-    log::{ClusterId, Entry, Log},
+    log::{ClusterId, Entry, Log, Logs},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -183,8 +183,22 @@ impl Follower {
             let unfinished = Vec::from_iter(unfinished.take(IDLE_ROUND).map(|(name, _)| name.clone()));
             *retried = unfinished.last().cloned().unwrap_or_default();
             due.extend(unfinished);
+            due.extend(self.left_out(&view.logs));
         }
         due
+    }
+
+    /// The groups with a commit that was left out, and whose partition has a copy now. Such a commit can have any age, so the copy has
+    /// none if they take more than this round.
+    fn left_out(&mut self, logs: &Logs) -> Vec<Box<str>> {
+        let has_copy = |log| is_copied(logs, log, self.link.target.id);
+        let mut all = self.groups.iter().filter(|(_, group)| group.uncopied.iter().any(has_copy));
+        let first = Vec::from_iter(all.by_ref().take(IDLE_ROUND).map(|(name, _)| name.clone()));
+        if all.next().is_some() {
+            self.pass.has_all = false;
+            self.link.commits_copied.send_replace(None);
+        }
+        first
     }
 
     async fn list(&mut self, copies: usize) {
@@ -303,6 +317,10 @@ impl Follower {
 
 fn has_copy(log: &Log, standby: ClusterId) -> bool {
     log.places(standby).is_some_and(|places| !places.spans().is_empty())
+}
+
+fn is_copied(logs: &Logs, (topic, index): &TopicPartition, standby: ClusterId) -> bool {
+    logs.get(topic, *index).is_some_and(|log| has_copy(log, standby))
 }
 
 /// The entries of all groups on all clusters of the chain, by partition and group.

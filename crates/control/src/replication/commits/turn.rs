@@ -3,6 +3,7 @@
 mod restore;
 
 use super::{
+    is_copied,
     losses::Reading,
     plan::{Plan, read, stamped},
     write::{DELETED, write},
@@ -44,6 +45,8 @@ pub(super) struct Group {
     outdated: BTreeSet<TopicPartition>,
     /// The topics that it keeps from being settled; `None`: its commits on the standby were not read.
     pub(super) unsettled: Option<BTreeSet<Arc<str>>>,
+    /// The partitions whose commits its last turn has left out, because they had no copy.
+    pub(super) uncopied: Vec<TopicPartition>,
     /// Its offsets without a stamp on the standby, as first seen. One that has changed since belongs to a consumer that reads there.
     unstamped: BTreeMap<TopicPartition, i64>,
     pub(super) members: Blockers,
@@ -349,6 +352,9 @@ impl Turn<'_> {
             }
         }
         self.known.unsettled = Some(unsettled);
+        let uncopied =
+            present.keys().filter(|log| !is_copied(&self.plan.published.logs, log, link.target.id));
+        self.known.uncopied = uncopied.cloned().collect();
         writes
     }
 
@@ -381,8 +387,8 @@ impl Turn<'_> {
         let ((side, mut admin), view) = (self.target.of(group).await?, link.view());
         let Some(found) = side.members(&mut admin, group).await? else { return Ok(false) };
         let is_in_mesh = view.sharers(side.id).all(|sharer| sharer.logs.is_some());
-        let is_copied = |topic: &String| view.has_settings_copied(topic) && view.logs.of(topic).is_some();
-        let has_own_topics = found.topics().next().is_some() && found.topics().all(is_copied);
+        let is_replicated = |topic: &String| view.has_settings_copied(topic) && view.logs.of(topic).is_some();
+        let has_own_topics = found.topics().next().is_some() && found.topics().all(is_replicated);
         Ok(match view.hosts.as_ref().filter(|_| found.protocol == Protocol::Classic) {
             Some(hosts) => hosts(group) && (is_in_mesh || has_own_topics),
             None => has_own_topics,
