@@ -224,8 +224,10 @@ async fn a_copy_continues_after_a_lost_acknowledgement_and_kill_9_and_ends_with_
     ground.secondary.inject(Injected { api: 0, broker: None, times: 1, action: Action::Close });
     let command = stalled_copy(&ground);
 
-    restart(&mut ground, |_| {});
+    ground.proxy.process.kill();
+    // Before the start: a command that misses the gap follows the job in the new process.
     assert_eq!(block_in_place(|| command.join()).expect("it ends").0, 1);
+    restart(&mut ground, |_| {});
     write(&ground, "b d2");
     write(&ground, "e1");
     ground.primary.compact(TOPIC);
