@@ -306,7 +306,8 @@ mod tests {
 
     /// The same with a copy that ends at this offset. No instance has reported a ceiling, and none has ended the copy.
     fn inherited(departure: Departure, copied: i64, reported: Option<Growth>) -> Situation {
-        let mut situation = Situation { reported, ..situation(departure, Former::Reached) };
+        let mut situation =
+            Situation { reported, has_overdue_copies: true, ..situation(departure, Former::Reached) };
         situation.logs.set("orders".into(), ["0:0:0:|1/1//0:1:0:".parse().expect("a log")].into());
         situation.planned.live.values_mut().for_each(|target| target.ends = end_at(copied));
         situation
