@@ -121,6 +121,7 @@ impl Intrusions {
             (None, None) => return Ok(None),
         };
         brokers.scan(key, intrusion.tail(*end), false, |batch| intrusion.add(batch)).await?;
+        intrusion.compare_tail(log.open().first);
         for mut span in intrusion.searched(log.open().first) {
             let start = self.target.cluster.ends.start(&key.0, key.1).unwrap_or(0);
             (span.first, span.real) = (span.number(start), span.real.max(start).min(span.end));

@@ -22,6 +22,8 @@ pub struct Intrusion {
     unseen: BTreeMap<(i64, u32), Vec<usize>>,
     /// The records of the tail, each with its number if it is a copy. A leader that has died amid a repair has written some a second time.
     added: BTreeMap<(i64, u32), Option<i64>>,
+    /// The copies among them, each with its number and its batch.
+    copies: Vec<((i64, u32), i64, usize)>,
 }
 
 #[derive(Debug)]
@@ -62,11 +64,26 @@ enum Content {
     Other { lacking: usize, original: Option<i64> },
 }
 
+impl Intruder {
+    /// The copy has one more of its records. `earlier`: with this number, if it has it before this batch.
+    fn note_copy(&mut self, earlier: Option<i64>) {
+        if let Content::Other { lacking, original } = &mut self.content {
+            *lacking -= 1;
+            *original = original.iter().copied().chain(earlier).min();
+        }
+    }
+}
+
+/// The numbers that the retry of a delayed write can have. It was resent right after the switch that began the term.
+fn resent(term_start: i64) -> Range<i64> {
+    term_start..term_start.saturating_add_unsigned(RESENT_WITHIN as u64)
+}
+
 impl Intrusion {
     /// The copy in the open place ends at the offset `first`.
     pub fn new(places: &Places, first: i64) -> Self {
-        let (batches, unseen, added) = Default::default();
-        Self { places: places.clone(), first, batches, unseen, added }
+        let (batches, unseen, added, copies) = Default::default();
+        Self { places: places.clone(), first, batches, unseen, added, copies }
     }
 
     /// One that the copier has found, and has not delivered yet.
@@ -98,6 +115,7 @@ impl Intrusion {
                 }
                 let number = number.map(|first| first + record.offset - header.base_offset);
                 self.added.entry(identity).or_insert(number);
+                self.copies.extend(number.map(|number| (identity, number, at)));
                 Ok(())
             })?;
         }
@@ -111,9 +129,20 @@ impl Intrusion {
         Ok(())
     }
 
-    /// The copies to [compare](Self::compare). A delayed write was resent right after the switch that began the term at this number.
+    /// Compares the tail with its own copies: a delayed write can arrive before the copy of its retry, and push that from its place.
+    /// `term_start`: as for [`searched`](Self::searched).
+    pub fn compare_tail(&mut self, term_start: i64) {
+        let all = std::mem::take(&mut self.copies).into_iter();
+        for (identity, number, batch) in all.filter(|(_, number, _)| resent(term_start).contains(number)) {
+            let Some(at) = self.unseen.get_mut(&identity).and_then(Vec::pop) else { continue };
+            // Compaction prefers a copy that follows the write, so that needs no repeat.
+            self.batches[at].note_copy((batch < at).then_some(number));
+        }
+    }
+
+    /// The copies to [compare](Self::compare), for the term that began at this number.
     pub fn searched(&self, term_start: i64) -> Vec<Span> {
-        let end = self.places.end(self.first).min(term_start.saturating_add_unsigned(RESENT_WITHIN as u64));
+        let end = self.places.end(self.first).min(resent(term_start).end);
         if self.unseen.is_empty() { Vec::new() } else { self.places.within(term_start..end) }
     }
 
@@ -122,9 +151,8 @@ impl Intrusion {
         batch.each(|record| {
             let equal = self.unseen.get_mut(&(record.timestamp, crc32c(record.content)));
             let at = equal.filter(|_| (span.real..span.end).contains(&record.offset)).and_then(Vec::pop);
-            if let Some(Content::Other { lacking, original }) = at.map(|at| &mut self.batches[at].content) {
-                *lacking -= 1;
-                *original = Some(span.number(record.offset).min(original.unwrap_or(OPEN)));
+            if let Some(at) = at {
+                self.batches[at].note_copy(Some(span.number(record.offset)));
             }
             Ok(())
         })
@@ -230,6 +258,7 @@ mod tests {
         let log: Log = "0:0:0:|1/1//0:1:0:".parse().unwrap();
         let mut intrusion = Intrusion::new(log.places(ClusterId(1)).unwrap(), 3);
         fetched(3, tail).batches().unwrap().iter().try_for_each(|batch| intrusion.add(batch)).unwrap();
+        intrusion.compare_tail(0);
         let copy = fetched(0, &[0, 1, 2].map(Written::Copy));
         for span in intrusion.searched(0) {
             copy.batches().unwrap().iter().try_for_each(|batch| intrusion.compare(batch, &span)).unwrap();
@@ -254,6 +283,18 @@ mod tests {
         let tail = [Written::Client(1), Written::Copy(3)];
         assert_eq!(settled(&tail, false), (Stage::Following, vec![(0, 0), (3, 4), (4, 5)], None));
         assert_eq!(settled(&tail, true), (Stage::Following, vec![(0, 0), (1, 5)], Some(1..3)));
+    }
+
+    #[test]
+    fn a_write_whose_retry_is_among_the_pushed_copies_is_hidden() {
+        let before = [Written::Client(3), Written::Copy(3)];
+        for is_table in [false, true] {
+            assert_eq!(settled(&before, is_table), (Stage::Following, vec![(0, 0), (3, 4), (4, 5)], None));
+        }
+
+        let behind = [Written::Client(4), Written::Copy(3), Written::Copy(4), Written::Client(3)];
+        assert_eq!(settled(&behind, false), (Stage::Following, vec![(0, 0), (3, 4), (5, 7)], None));
+        assert_eq!(settled(&behind, true), (Stage::Following, vec![(0, 0), (3, 7)], Some(4..6)));
     }
 
     #[test]
