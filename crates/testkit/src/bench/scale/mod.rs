@@ -8,7 +8,7 @@ mod report;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use std::{fs, thread};
 
 use super::Results;
@@ -29,8 +29,6 @@ use report::Reading;
 const STORM_CLIENTS: usize = 10_000;
 /// Open files that connections leave free, here and in Pointsman.
 const SPARE_FILES: usize = 500;
-/// So long after its last Produce a timer wakes a connection once, to see that it was answered. Its rest begins then.
-const LAST_WAKE: Duration = Duration::from_secs(2);
 
 /// What all measurements share.
 struct Stage<'a> {
@@ -120,9 +118,6 @@ impl<'a> Stage<'a> {
         let _idle = (0..idle).map(|_| load::used_connection(&target)).collect::<Result<Vec<_>, _>>()?;
         let measured = load::run(Workload::Small, &target)?;
         let cell = Cell::new(round, Side::Sink, Workload::Small, Subject::Pointsman, &measured);
-        if idle > 0 {
-            thread::sleep(LAST_WAKE);
-        }
         let (before, begun) = (proc::usage(proxy.pid())?, Instant::now());
         // By default one second, the interval of the polls of end offsets.
         thread::sleep(self.options.seconds * 2);
