@@ -179,6 +179,12 @@ impl Context<'_> {
         if epoch < 0 { epoch } else { self.active.epoch_base.saturating_add(epoch) }
     }
 
+    /// The same for an answer from the topology. Between two terms the base is that of the next one, whose cluster may have lower
+    /// epochs. Clients ignore metadata with an older epoch, so they get the highest that lies before that term.
+    pub(crate) fn listed_epoch(&self, epoch: i32) -> i32 {
+        if self.chain.active.is_some() { self.virtual_epoch(epoch) } else { self.active.epoch_base - 1 }
+    }
+
     /// A client's leader epoch as the cluster knows it, or `None` when it is of an older generation. One of a newer generation
     /// is −1: the client has seen metadata of the cluster that it has not followed to yet.
     pub fn real_epoch(&self, epoch: i32) -> Option<i32> {

@@ -148,7 +148,7 @@ impl Wanted<'_> {
                     .with("ErrorCode", error::LEADER_NOT_AVAILABLE)
                     .with("PartitionIndex", index)
                     .with("LeaderId", -1)
-                    .with("LeaderEpoch", cx.virtual_epoch(partition.epoch));
+                    .with("LeaderEpoch", cx.listed_epoch(partition.epoch));
                 pieces.element(fields, &leaderless, out)
             })
         })

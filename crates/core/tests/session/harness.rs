@@ -429,9 +429,10 @@ impl Rig {
 
     /// What a new snapshot says.
     pub(crate) fn seen(&self, active: Option<Term>, switching: bool) -> VirtualCluster {
+        let last = self.view.home().last.clone();
         let chain = Chain {
             clusters: vec![self.primary.clone(), self.secondary.clone()],
-            last: active.clone().or_else(|| self.view.home().last.clone()),
+            last: active.clone().or_else(|| self.view.home().active.as_ref().map(ended).or(last)),
             active,
             switching,
             consumers: self.consumers.clone(),
@@ -542,6 +543,11 @@ impl Rig {
     pub(crate) fn virtual_id(&self, topic: &str) -> Uuid {
         self.topic_ids.to_virtual(&self.primary.name, topic, Uuid::nil())
     }
+}
+
+/// A term that is over has the epoch base of the next one.
+pub(crate) fn ended(term: &Term) -> Term {
+    Term { epoch_base: term.epoch_base + BASE, ..term.clone() }
 }
 
 /// The cell with the ACLs of this text.

@@ -90,7 +90,7 @@ fn metadata_that_waits_for_a_switch_is_answered_when_no_cluster_follows() {
 }
 
 #[test]
-fn the_connection_is_served_as_soon_as_a_cluster_is() {
+fn the_connection_is_served_as_soon_as_a_cluster_is_even_one_with_lower_epochs() {
     let mut rig = Rig::new();
     rig.no_cluster();
     rig.ask(3, 9, &metadata());
@@ -100,7 +100,7 @@ fn the_connection_is_served_as_soon_as_a_cluster_is() {
     rig.ask(3, 9, &named(&["orders"]));
     // then
     let sent = rig.sent_one();
-    let partition = Struct::new().with("PartitionIndex", 0).with("LeaderId", 2).with("LeaderEpoch", 5);
+    let partition = Struct::new().with("PartitionIndex", 0).with("LeaderId", 2).with("LeaderEpoch", 0);
     let topic = Struct::new().with("Name", "orders").with("Partitions", vec![Value::from(partition)]);
     rig.answer(&sent, &Struct::new().with("Topics", vec![Value::from(topic)]));
     let epoch = |answer: &Struct| {
@@ -108,7 +108,7 @@ fn the_connection_is_served_as_soon_as_a_cluster_is() {
         partitions.next().expect("one").i32("LeaderEpoch")
     };
     let after = rig.reply();
-    assert_eq!(epoch(&after), BASE + 5);
+    assert_eq!(epoch(&after), BASE);
     assert!(epoch(&before) < epoch(&after), "clients ignore leaders of older epochs");
 }
 

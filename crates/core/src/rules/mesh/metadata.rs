@@ -152,7 +152,7 @@ fn write(
     pieces.structure(fields, &head, ("Partitions", topic.partitions.len()), out, &mut |_, out| {
         for (index, partition) in (0..).zip(&topic.partitions) {
             let leader = if is_served { cx.slot(partition.leader).max(-1) } else { -1 };
-            let epoch = cx.virtual_cluster.shifted_epoch(&topic.name, cx.virtual_epoch(partition.epoch));
+            let epoch = cx.virtual_cluster.shifted_epoch(&topic.name, cx.listed_epoch(partition.epoch));
             write_partition(version, index, leader, epoch, &mut Writer::new(out));
         }
         Ok(())

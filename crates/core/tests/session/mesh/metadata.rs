@@ -3,7 +3,7 @@
 use super::{clusters, mesh, places, routes};
 use crate::{
     bodies::{metadata, newest},
-    harness::{Rig, Sent, address, observation, topic},
+    harness::{BASE, Rig, Sent, address, ended, observation, topic},
 };
 use pointsman_core::Now;
 use pointsman_wire::value::{Struct, Value};
@@ -114,6 +114,23 @@ fn a_dead_cluster_does_not_hold_up_a_list() {
     let partition =
         |name| of(name).structs("Partitions").next().map(|p| (p.i16("ErrorCode"), p.i32("LeaderId")));
     assert_eq!((partition("apricots"), partition("apples")), (Some((5, -1)), Some((0, 0))));
+}
+
+#[test]
+fn a_chain_without_a_cluster_is_listed_with_epochs_between_those_of_its_terms() {
+    let mut rig = mesh();
+    let epochs = |rig: &mut Rig| {
+        rig.ask(3, 9, &metadata());
+        let reply = rig.reply();
+        let topic = reply.structs("Topics").find(|t| t.str("Name") == "apricots").expect("a topic");
+        Vec::from_iter(topic.structs("Partitions").map(|partition| partition.i32("LeaderEpoch")))
+    };
+    let shown = epochs(&mut rig).into_iter().max().expect("a partition");
+
+    rig.change_chain(1, |chain| chain.last = chain.active.take().as_ref().map(ended));
+
+    let between = epochs(&mut rig);
+    assert!(between.iter().all(|epoch| (shown + 1..BASE).contains(epoch)), "{between:?}");
 }
 
 #[test]
