@@ -118,6 +118,8 @@ pub const JOURNAL_TRANSACTIONS: usize = 10_000;
 pub const JOURNAL_ENDED_MS: i64 = 30_000;
 /// How long it keeps one beyond its time-out. Coordinators look for such ones every 10 s.
 pub const JOURNAL_OVERDUE_MS: i64 = 60_000;
+/// The most time that it counts between two entries of the leader.
+pub const JOURNAL_STEP_MS: i64 = 5_000;
 /// How long an asynchronous one withholds a commit for a missing marker. Kafka replaces a silent broker within 9 s.
 pub const JOURNAL_WITHHELD_MS: i64 = 30_000;
 /// It takes a partition in when the copy lacks no more stable offsets. A larger backlog is not written twice.

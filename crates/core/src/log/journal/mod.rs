@@ -13,7 +13,7 @@ pub use parts::Parts;
 pub use transaction::{Event, GroupOffsets, Note, Phase, Producer, Transaction};
 
 use super::{ClusterId, Span, copy::Unstable};
-use crate::TopicPartition;
+use crate::{TopicPartition, limits::JOURNAL_STEP_MS};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -89,6 +89,9 @@ pub struct Journal {
     /// Only on an asynchronous chain, in the order of their commits.
     #[serde(default)]
     pub withheld: Vec<Withheld>,
+    /// The timestamp of the last seal or checkpoint. Notes take it too, because the clocks of instances differ.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_ms: Option<i64>,
 }
 
 /// The offsets of a committed transaction, until the standby has them.
@@ -176,13 +179,18 @@ impl Journal {
     pub fn apply(&mut self, offset: i64, at_ms: i64, entry: Option<Entry>) {
         self.next = offset.saturating_add(1);
         match entry {
-            Some(Entry::Notes(notes)) => notes.into_iter().for_each(|note| self.note(note, at_ms)),
+            Some(Entry::Notes(notes)) => {
+                notes.into_iter().for_each(|note| self.note(note, self.clock_ms.unwrap_or(at_ms)));
+            }
             Some(Entry::Seal(seal)) if seal.after == self.sealed => self.seal(offset, at_ms, seal),
             Some(Entry::Join(joins)) if joins == self.joins => {
                 (self.transactions, self.owed) = Default::default();
                 (self.joins, self.is_complete) = (joins.wrapping_add(1), self.is_whole);
             }
-            Some(Entry::Checkpoint(_)) => self.expire(at_ms),
+            Some(Entry::Checkpoint(_)) => {
+                self.set_clock(at_ms);
+                self.expire(at_ms);
+            }
             Some(Entry::Seal(_) | Entry::Join(_)) => {}
             None => self.is_complete = false,
         }
@@ -204,6 +212,7 @@ impl Journal {
     }
 
     fn seal(&mut self, offset: i64, at_ms: i64, seal: Seal) {
+        self.set_clock(at_ms);
         (self.sealed, self.is_whole, self.data, self.bytes) =
             (Some(offset), seal.is_whole, seal.data, seal.bytes);
         self.is_complete &= seal.is_whole;
@@ -229,6 +238,15 @@ impl Journal {
             }
         }
         self.expire(at_ms);
+    }
+
+    /// Transactions age by at most [`JOURNAL_STEP_MS`]. A longer step may be that to another leader's clock.
+    fn set_clock(&mut self, at_ms: i64) {
+        let step = at_ms.saturating_sub(self.clock_ms.replace(at_ms).unwrap_or(at_ms));
+        let uncounted = step - step.clamp(0, JOURNAL_STEP_MS);
+        for known in self.transactions.values_mut() {
+            known.since_ms = known.since_ms.saturating_add(uncounted);
+        }
     }
 
     fn expire(&mut self, now_ms: i64) {

@@ -87,7 +87,7 @@ pub struct Transaction {
     pub began: i64,
     /// How far it has got.
     pub phase: Phase,
-    /// When it has entered that phase, in Unix time.
+    /// When it has entered that phase, by [`Journal::clock_ms`].
     pub since_ms: i64,
     /// While it is open.
     pub partitions: BTreeSet<TopicPartition>,

@@ -108,6 +108,27 @@ fn data_stay_until_their_transaction_has_ended_and_the_copy_has_them() {
 }
 
 #[test]
+fn a_transaction_without_records_ages_by_no_difference_of_clocks() {
+    const HOUR: i64 = 3_600_000;
+    for (writer, next_leader) in [(-HOUR, 0), (HOUR, 0), (0, HOUR), (0, -HOUR)] {
+        let mut journal = Journal::default();
+        let tick = |journal: &mut Journal, at_ms| {
+            journal.apply(journal.next, at_ms, Some(Entry::Checkpoint(Box::default())));
+            journal.transactions.len()
+        };
+        let event = Event::Added(vec![key(0)]);
+        let note = Note { name: None, producer: PRODUCER, client: PRODUCER, timeout_ms: 1_000, event };
+        tick(&mut journal, 0);
+
+        journal.apply(journal.next, writer, Some(Entry::Notes(vec![note])));
+
+        let kept =
+            (0..100).take_while(|second| tick(&mut journal, next_leader + second * 1_000) == 1).count();
+        assert!((56..=61).contains(&kept), "{kept} s with {writer} and {next_leader}");
+    }
+}
+
+#[test]
 fn an_unreadable_entry_ends_its_protection() {
     let (mut journal, _) = open();
     assert!(journal.is_complete);
