@@ -341,6 +341,11 @@ impl Correction {
 }
 
 impl Fact {
+    /// Whether it says that a member is in its group.
+    pub fn adds_member(&self) -> bool {
+        matches!(self, Self::Joined(..) | Self::Joining(..) | Self::JoinedEarlier(..) | Self::Owns(..))
+    }
+
     fn bytes(&self) -> usize {
         match self {
             Self::Committed(key, _)

@@ -41,6 +41,22 @@ fn a_resent_commit_from_before_the_journal_succeeds_after_a_failover_in_sync() {
 }
 
 #[test]
+fn clients_follow_a_cluster_with_lower_leader_epochs_after_a_time_without_any() {
+    simulate("--seed 9003280");
+}
+
+#[test]
+fn an_open_transaction_keeps_its_partitions_although_the_clocks_of_instances_differ() {
+    simulate("--seed 9003308");
+}
+
+#[test]
+#[ignore = "needs minutes"]
+fn a_restarted_instance_lets_no_removed_member_undo_a_reset() {
+    simulate("--seed 9003996");
+}
+
+#[test]
 fn the_held_join_of_a_cut_connection_fences_no_static_member() {
     simulate("--seed 9000244");
 }

@@ -35,6 +35,9 @@ impl Members {
                     Fact::JoinedEarlier(named, member.since, member.heartbeat_api())
                 });
             }
+            if group.members.iter().any(Member::is_reset) {
+                journal.note(Fact::Reset(name.clone()));
+            }
             for (topic, partition, reported) in group.reported.sidings() {
                 journal.note(position_fact(key, topic, partition, &reported));
             }
@@ -218,6 +221,23 @@ mod tests {
         }
         here.joined(&cluster, "g", "one", 8, Join::WithId);
         assert_eq!(known_there(), None);
+    }
+
+    #[test]
+    fn a_new_instance_learns_that_a_stale_member_has_positions_from_before_a_reset() {
+        let (here, new, journal) = (Members::default(), Members::default(), Arc::<Journal>::default());
+        let clusters = ["a", "b"].map(Arc::<str>::from);
+        here.joined(&clusters[0], "g", "one", 1, Join::WithId);
+        for members in [&here, &new] {
+            members.moved(clusters.iter(), 2);
+        }
+        here.share_reset("g");
+        here.share(journal.clone());
+
+        here.share_all();
+
+        journal.take(&mut 10_000).iter().for_each(|fact| new.learn(fact, Now::ZERO));
+        assert!(new.is_reset(&clusters[0], "g", "one"));
     }
 
     #[test]

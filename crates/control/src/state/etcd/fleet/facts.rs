@@ -31,6 +31,8 @@ pub(super) struct Facts {
     expired: usize,
     /// The revision of the last batch that was read.
     revision: u64,
+    /// The revision of this process's first registration.
+    registered: Option<u64>,
     received: Vec<Batch>,
 }
 
@@ -48,6 +50,7 @@ impl Facts {
             kept,
             expired,
             revision,
+            registered: None,
             received,
         }
     }
@@ -79,12 +82,18 @@ impl Facts {
         get_changed(&self.all, self.revision + 1, FLEET_BATCHES)
     }
 
-    /// Takes its result in. Returns whether that was everything.
-    pub(super) fn receive(&mut self, found: &Found) -> bool {
+    /// Takes its result in, and the revision of this instance's registration. Returns whether that was everything.
+    ///
+    /// Batches from before the start have gaps: those of a former process of this name, and of any whose lease has ended. A member whose
+    /// leave is missing would come back on all instances. So their joins are skipped, and the others send their members again.
+    pub(super) fn receive(&mut self, found: &Found, registration: u64) -> bool {
+        let registered = *self.registered.get_or_insert(registration);
         for entry in &found.kvs {
             self.revision = entry.mod_revision.parse().unwrap_or(self.revision);
             if let Some(key) = entry.key().ok().filter(|key| !key.starts_with(&self.own)) {
-                self.received.push(Batch::parse(origin(&key), &entry.value().unwrap_or_default()));
+                let mut batch = Batch::parse(origin(&key), &entry.value().unwrap_or_default());
+                batch.facts.retain(|(_, fact)| self.revision > registered || !fact.adds_member());
+                self.received.push(batch);
             }
         }
         found.kvs.len() < FLEET_BATCHES
@@ -97,7 +106,7 @@ impl Facts {
     /// Reads all batches again if etcd is at an earlier revision than before, as after a restore.
     pub(super) fn check_revision(&mut self, revision: &str) {
         if revision.parse().is_ok_and(|revision: u64| revision < self.revision) {
-            self.revision = 0;
+            (self.revision, self.registered) = (0, None);
         }
     }
 }

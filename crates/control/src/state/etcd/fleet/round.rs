@@ -96,7 +96,9 @@ impl Rounds {
                 continue;
             };
             let leader = leader.kvs.first();
-            if !self.load(leader, root.kvs.first()).await? || !self.facts.receive(&facts) {
+            let own = instances.kvs.iter().find(|entry| entry.lease == self.lease);
+            let registration = own.and_then(|entry| entry.create_revision.parse().ok()).unwrap_or(0);
+            if !self.load(leader, root.kvs.first()).await? || !self.facts.receive(&facts, registration) {
                 continue;
             }
             let view = self.view(leader, &instances.kvs, roster.kvs.first());
