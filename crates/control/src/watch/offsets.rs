@@ -240,6 +240,8 @@ impl Task {
             self.brokers.insert(*node, Broker { address, logs, next_end, next_start, next_lively: 0 });
         }
         let brokers = &self.brokers;
+        let most = brokers.values().map(|broker| broker.logs.len()).max();
+        self.ends.set_sweep(most.unwrap_or(0).div_ceil(OFFSETS_POLL));
         self.kept.retain(|node, (address, _)| brokers.get(node).is_some_and(|b| b.address == *address));
         if !topology.topics.is_empty() {
             self.ends.retain(|topic| topology.topics.contains_key(topic));

@@ -10,7 +10,7 @@ use std::{
     },
 };
 
-/// Enough for two periods of [`Growth`].
+/// Enough for two usual periods of [`Growth`].
 const ROUNDS: usize = 64;
 
 /// Where the logs of one cluster begin and end. The control plane polls it, the standby's too; snapshots share it.
@@ -31,6 +31,8 @@ struct Known {
     policies: Arc<CleanupPolicies>,
     /// When the last rounds of polls began that have read any end, each with `reads` before it.
     rounds: VecDeque<(Now, i64)>,
+    /// See [`LogEndOffsets::set_sweep`].
+    sweep: usize,
     growth: Notes,
     /// See [`LogEndOffsets::note_lively`].
     lively: BTreeSet<Arc<str>>,
@@ -84,12 +86,19 @@ impl LogEndOffsets {
 
     /// A round of polls has ended. It `began` at a time, and with this value of [`reads`](Self::reads).
     pub fn end_round(&self, began: (Now, i64), now: Now) {
-        let Known { ends, reads, rounds, growth, .. } = &mut *self.known();
+        let Known { ends, reads, rounds, sweep, growth, .. } = &mut *self.known();
         if self.tracks_all() && *reads > began.1 {
+            // The leader's rounds may be slower than those of this instance.
+            let period = *sweep + *sweep / 4;
             rounds.push_back(began);
-            rounds.drain(..rounds.len().saturating_sub(ROUNDS));
-            growth.rotate(ends, now);
+            rounds.drain(..rounds.len().saturating_sub(ROUNDS.max(3 * period)));
+            growth.rotate(ends, period, now);
         }
+    }
+
+    /// It takes so many rounds to poll all ends. The [`Growth`] goes back at least that far.
+    pub fn set_sweep(&self, rounds: usize) {
+        self.known().sweep = rounds;
     }
 
     /// An answer says that a log is at least so long. The caller vouches for the index.

@@ -43,6 +43,8 @@ struct Widest {
 struct Period {
     /// `None`: the notes have only just begun.
     since: Option<Now>,
+    /// The rounds of polls since then.
+    rounds: usize,
     ends: LogOffsets,
     sent: LogOffsets,
     /// An answer has named an offset of a partition that this instance did not know.
@@ -114,9 +116,10 @@ impl Notes {
         self.widest[1].placed.combine(topic, partition, records, i64::max);
     }
 
-    /// After a poll. An offset stays until a poll has reached it: with `acks=1` the end can lag for long.
-    pub(super) fn rotate(&mut self, polled: &LogOffsets, now: Now) {
-        if self.newer.since.is_some_and(|since| now < since + GROWTH_PERIOD) {
+    /// After a poll. A period has at least so many `rounds`. An offset stays until a poll has reached it: with `acks=1` the end can lag for long.
+    pub(super) fn rotate(&mut self, polled: &LogOffsets, rounds: usize, now: Now) {
+        self.newer.rounds += 1;
+        if self.newer.since.is_some_and(|since| now < since + GROWTH_PERIOD || self.newer.rounds < rounds) {
             return;
         }
         if now >= self.widest[1].since + GROWTH_BATCHES {
@@ -207,6 +210,22 @@ mod tests {
         (0..3).for_each(|at| poll(&fleet[0], 7, Now::from_secs(at)));
         (0..20).for_each(|at| poll(&fleet[1], 9, Now::from_secs(at)));
         assert_eq!(ceiling(&fleet, Now::from_secs(20)), None);
+    }
+
+    #[test]
+    fn every_idle_partition_has_a_ceiling_although_a_sweep_of_the_polls_takes_many_rounds() {
+        const SWEEP: u16 = 40;
+        let (ends, topic) = (instance(), Arc::<str>::from("t"));
+        ends.set_sweep(SWEEP.into());
+        for round in 0..10 * SWEEP {
+            let (now, reads) = (Now::from_secs(round.into()), ends.reads());
+            ends.take_ends([(&topic, (round % SWEEP).into(), 7)].into_iter());
+            ends.end_round((now, reads), now);
+
+            let growth = ends.growth(now).expect("a poll has succeeded");
+            let ceilings = growth.ceilings(&ends.ends_since(growth.since(now)));
+            assert_eq!(ceilings.len(), usize::from(SWEEP.min(round + 1)), "round {round}");
+        }
     }
 
     #[test]

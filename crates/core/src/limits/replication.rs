@@ -132,7 +132,7 @@ pub const MANIFESTS_BYTES: usize = 8 << 20;
 pub const MANIFESTS_KEPT: Duration = Duration::from_secs(30);
 /// Bytes for the group members that commit in transactions: 20,000 with usual names. Beyond that all are forgotten until their next commit.
 pub const COMMITTERS_BYTES: usize = 4 << 20;
-/// Instances remember the [growth](crate::cluster::Growth) of logs for one to two such periods. The leader has to poll all ends within one.
+/// Instances remember the [growth](crate::cluster::Growth) of logs for one to two such periods. One lasts longer if a poll of all ends does.
 pub const GROWTH_PERIOD: Duration = Duration::from_secs(5);
 /// They remember the largest batches for one to two such times: longer than clients wait for an answer.
 pub const GROWTH_BATCHES: Duration = Duration::from_secs(300);
