@@ -437,6 +437,8 @@ pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub const RESET_STEP: Duration = Duration::from_millis(4_500);
 /// Time for a broker to answer one request of a reset. It leaves time to try another broker.
 pub const OWN_REQUEST: Duration = Duration::from_secs(3);
+/// Members of a fleet whose leave an instance remembers: 10,000 × 50 bytes = 500 kB for a chain.
+pub const LEFT_MEMBERS: usize = 10_000;
 /// Resets that a process remembers. With [`RESET_PARTITIONS`] each and topic names of 30 bytes: 32 × 10,000 × 100 bytes = 32 MB.
 pub const RESETS: usize = 32;
 /// Partitions of one reset. The coordinator writes their offsets as one batch, which may have 1 MB by default.

@@ -134,6 +134,7 @@ impl Handover {
             | Fact::Owns(..)
             | Fact::Disowned(_)
             | Fact::Placeholder(..)
+            | Fact::BeforeReset(..)
             | Fact::Left(_)
             | Fact::Reset(_)
             | Fact::Reported(..) => {

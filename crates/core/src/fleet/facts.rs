@@ -41,6 +41,8 @@ pub enum Fact {
     Joining(GroupMember, u64),
     /// A join, repeated for an instance that has missed it. The member may be stale by now.
     JoinedEarlier(GroupMember, u64, Option<i16>),
+    /// The member of such a repeated join has positions from before a reset.
+    BeforeReset(GroupMember, u64),
     /// One log: a member took part in this rebalance (generations of the switch and of the group). The cluster of a later term may have given
     /// it another id.
     Owns(GroupMember, (u64, i32), Option<(u64, Box<str>)>),
@@ -358,6 +360,7 @@ impl Fact {
             Self::Joined((_, group, id), ..)
             | Self::Joining((_, group, id), _)
             | Self::JoinedEarlier((_, group, id), ..)
+            | Self::BeforeReset((_, group, id), _)
             | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
             Self::Owns((_, group, id), _, successor) => {
                 FACT_BYTES + group.len() + id.len() + successor.as_ref().map_or(0, |(_, id)| id.len())

@@ -71,6 +71,7 @@ struct Table {
     placeholders: placeholders::Placeholders,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
+    leaves: sharing::Leaves,
     /// Only with peers.
     outlet: Option<Outlet>,
 }
@@ -95,6 +96,7 @@ impl Table {
             drained: None,
             placeholders: placeholders::Placeholders::default(),
             journal: None,
+            leaves: sharing::Leaves::default(),
             outlet: None,
         }
     }

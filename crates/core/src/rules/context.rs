@@ -182,7 +182,12 @@ impl Context<'_> {
     /// The same for an answer from the topology. Between two terms the base is that of the next one, whose cluster may have lower
     /// epochs. Clients ignore metadata with an older epoch, so they get the highest that lies before that term.
     pub(crate) fn listed_epoch(&self, epoch: i32) -> i32 {
-        if self.chain.active.is_some() { self.virtual_epoch(epoch) } else { self.active.epoch_base - 1 }
+        match self.chain.active {
+            Some(_) => self.virtual_epoch(epoch),
+            // A fleet that loses etcd amid a switch goes back to the former term.
+            None if self.chain.switching => -1,
+            None => self.active.epoch_base - 1,
+        }
     }
 
     /// A client's leader epoch as the cluster knows it, or `None` when it is of an older generation. One of a newer generation

@@ -43,6 +43,7 @@ fn a_resent_commit_from_before_the_journal_succeeds_after_a_failover_in_sync() {
 #[test]
 fn clients_follow_a_cluster_with_lower_leader_epochs_after_a_time_without_any() {
     simulate("--seed 9003280");
+    simulate("--seed 9003712");
 }
 
 #[test]

@@ -2,12 +2,31 @@
 
 use super::{Group, Member, Members, Placeholder, Standing, Table};
 use crate::{
+    cluster::forwarded::Fingerprint,
     fleet::facts::{Fact, GroupPartition, Journal, MemberPosition},
     groups::reported::Reported,
     limits,
     log::{self, ClusterId, Position},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
+
+/// The members that have left lately: the older and the newer half.
+#[derive(Debug, Default)]
+pub(super) struct Leaves([BTreeSet<(Arc<str>, Fingerprint)>; 2]);
+
+impl Leaves {
+    fn note(&mut self, (cluster, group): &super::Key, id: &str) {
+        if self.0[1].len() >= limits::LEFT_MEMBERS / 2 {
+            self.0[0] = std::mem::take(&mut self.0[1]);
+        }
+        self.0[1].insert((cluster.clone(), Fingerprint::of_member(group, id)));
+    }
+
+    fn has(&self, (cluster, group): &super::Key, id: &str) -> bool {
+        let member = (cluster.clone(), Fingerprint::of_member(group, id));
+        self.0.iter().any(|half| half.contains(&member))
+    }
+}
 
 impl Members {
     /// Notes all further joins and leaves in a journal.
@@ -28,15 +47,14 @@ impl Members {
             group.owners.facts(name).into_iter().for_each(|fact| journal.note(fact));
             for member in &group.members {
                 let named = (cluster.clone(), name.clone(), member.id.as_str().into());
+                let reset = member.is_reset().then(|| Fact::BeforeReset(named.clone(), member.since));
                 // A stale member must not look like a sign of life.
                 journal.note(if member.has_claims() && member.since >= table.left(cluster) {
                     Fact::Joining(named, member.since)
                 } else {
                     Fact::JoinedEarlier(named, member.since, member.heartbeat_api())
                 });
-            }
-            if group.members.iter().any(Member::is_reset) {
-                journal.note(Fact::Reset(name.clone()));
+                reset.into_iter().for_each(|fact| journal.note(fact));
             }
             for (topic, partition, reported) in group.reported.sidings() {
                 journal.note(position_fact(key, topic, partition, &reported));
@@ -83,6 +101,7 @@ impl Members {
         let (Fact::Joined((cluster, group, id), ..)
         | Fact::Joining((cluster, group, id), _)
         | Fact::JoinedEarlier((cluster, group, id), ..)
+        | Fact::BeforeReset((cluster, group, id), _)
         | Fact::Left((cluster, group, id))) = fact
         else {
             return;
@@ -93,6 +112,12 @@ impl Members {
         let mut of_group = table.take(&key);
         match *fact {
             Fact::Joining(_, since) => of_group.learn_join(id, since, Standing::NewWithoutClaims),
+            // Its sender has missed the leave. A coordinator never takes the id of a classic member again.
+            Fact::JoinedEarlier(.., None) if table.leaves.has(&key, id) => {}
+            Fact::BeforeReset(_, since) => {
+                let known = of_group.members.iter_mut().filter(|m| *m.id == **id && m.since == since);
+                known.for_each(Member::reset);
+            }
             Fact::JoinedEarlier(_, since, api) => of_group.learn_join(id, since, Standing::joined_by(api)),
             Fact::Joined(_, since, api) => {
                 of_group.learn_join(id, since, Standing::joined_by(api));
@@ -102,7 +127,10 @@ impl Members {
                     member.joined_at = Some(now);
                 }
             }
-            _ => of_group.members.retain(|m| *m.id != **id),
+            _ => {
+                of_group.members.retain(|m| *m.id != **id);
+                table.leaves.note(&key, id);
+            }
         }
         table.keep(key, of_group);
     }
@@ -170,9 +198,10 @@ impl Table {
         });
     }
 
-    pub(super) fn share_leave(&self, (cluster, group): &super::Key, id: &str) {
+    pub(super) fn share_leave(&mut self, key @ (cluster, group): &super::Key, id: &str) {
         if let Some(journal) = &self.journal {
             journal.note(Fact::Left((cluster.clone(), group.clone(), id.into())));
+            self.leaves.note(key, id);
         }
     }
 }
@@ -232,12 +261,32 @@ mod tests {
             members.moved(clusters.iter(), 2);
         }
         here.share_reset("g");
+        here.joined(&clusters[1], "g", "later", 2, Join::WithId);
+        for members in [&here, &new] {
+            members.moved(clusters.iter(), 3);
+        }
         here.share(journal.clone());
 
         here.share_all();
 
         journal.take(&mut 10_000).iter().for_each(|fact| new.learn(fact, Now::ZERO));
-        assert!(new.is_reset(&clusters[0], "g", "one"));
+        assert!(new.is_reset(&clusters[0], "g", "one") && !new.is_reset(&clusters[1], "g", "later"));
+    }
+
+    #[test]
+    fn an_instance_that_has_missed_a_leave_brings_no_classic_member_back() {
+        let (members, cluster) = (Members::default(), Arc::<str>::from("a"));
+        let named = |id: &str| (cluster.clone(), "g".into(), id.into());
+        members.share(Arc::default());
+        members.left(&cluster, "g", "here");
+        members.learn(&Fact::Left(named("elsewhere")), Now::ZERO);
+
+        let are_back = ["here", "elsewhere", "staying"].map(|id| {
+            members.learn(&Fact::JoinedEarlier(named(id), 1, None), Now::ZERO);
+            members.has_joined(&cluster, "g", id)
+        });
+
+        assert_eq!(are_back, [false, false, true]);
     }
 
     #[test]

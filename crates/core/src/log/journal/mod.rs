@@ -240,7 +240,7 @@ impl Journal {
         self.expire(at_ms);
     }
 
-    /// Transactions age by at most [`JOURNAL_STEP_MS`]. A longer step may be that to another leader's clock.
+    /// Transactions age by at most [`JOURNAL_STEP_MS`]. A longer step may come from the clock of another leader.
     fn set_clock(&mut self, at_ms: i64) {
         let step = at_ms.saturating_sub(self.clock_ms.replace(at_ms).unwrap_or(at_ms));
         let uncounted = step - step.clamp(0, JOURNAL_STEP_MS);

@@ -131,6 +131,8 @@ fn a_chain_without_a_cluster_is_listed_with_epochs_between_those_of_its_terms() 
 
     let between = epochs(&mut rig);
     assert!(between.iter().all(|epoch| (shown + 1..BASE).contains(epoch)), "{between:?}");
+    rig.change_chain(1, |chain| chain.switching = true);
+    assert_eq!(epochs(&mut rig), [-1, -1], "either term may follow");
 }
 
 #[test]
