@@ -60,7 +60,8 @@ impl Stage {
             - &written(|header| Run::of(header).is_some());
         // On sites a cluster can be cut off for long with the open original of a replayed transaction, which is no copy either.
         let held = if self.setup.sites.is_some() { committed_ids } else { ids };
-        let all = self.clusters.values().flat_map(|cluster| held(cluster, &name));
+        let all =
+            self.clusters.values().flat_map(|cluster| &held(cluster, &name) - &misplaced(cluster, &name));
         all.filter(|id| !seen.insert(id.clone()) && !only_delivered.contains(id)).collect()
     }
 
@@ -139,6 +140,15 @@ impl Stage {
 
 pub(crate) fn ids(cluster: &Cluster, topic: &str) -> HashSet<String> {
     id_list(cluster, topic).into_iter().collect()
+}
+
+/// The records that a cluster has only in a batch of the copier at a wrong offset. They have to be copied again.
+fn misplaced(cluster: &Cluster, topic: &str) -> HashSet<String> {
+    fn is_misplaced(header: &BatchHeader) -> bool {
+        Run::of(header).is_some_and(|(_, meant)| meant != header.base_offset)
+    }
+    let others = HashSet::from_iter(ids_of_batches(cluster, topic, |header| !is_misplaced(header)));
+    &HashSet::from_iter(ids_of_batches(cluster, topic, is_misplaced)) - &others
 }
 
 /// The id of each record in each replica.
