@@ -69,6 +69,9 @@ struct Options {
     /// Give the clusters these two dialects in turn, such as kafka,redpanda.
     #[arg(long, value_name = "A,B", value_parser = dialects)]
     dialects: Option<[Dialect; 2]>,
+    /// Let the clusters wait so long for the members of a new group, as Kafka does for 3 s. Planned switches then use placeholders.
+    #[arg(long, value_name = "SECONDS")]
+    rebalance_delay: Option<u8>,
     /// Switch off a rule of replication. Some seeds with that kind of replication must then fail.
     #[arg(long, value_name = "RULE", value_parser = Rule::ALL.map(|(name, _)| name))]
     without: Option<String>,
@@ -99,6 +102,7 @@ fn main() -> io::Result<ExitCode> {
         shown: options.log,
         ignores_permit: options.without_permit,
         dialects: options.dialects,
+        rebalance_delay: options.rebalance_delay,
         case: cases::all().find(|case| Some(case.name) == options.case.as_deref()),
         reports_all: options.seed.is_some(),
     };

@@ -15,7 +15,7 @@ use pointsman_testkit::{
     judge::{Class, Kind},
     rng::Rng,
 };
-use std::{env, fs, io, mem::ManuallyDrop, panic, path::PathBuf, process, thread};
+use std::{env, fs, io, mem::ManuallyDrop, panic, path::PathBuf, process, thread, time::Duration};
 use tracing::Level;
 
 /// Futures are large without optimisation.
@@ -30,6 +30,8 @@ pub(crate) struct Manner {
     pub(crate) shown: Option<Level>,
     pub(crate) ignores_permit: bool,
     pub(crate) dialects: Option<[Dialect; 2]>,
+    /// In seconds.
+    pub(crate) rebalance_delay: Option<u8>,
     pub(crate) case: Option<&'static Case>,
     /// A seed that passes is reported too.
     pub(crate) reports_all: bool,
@@ -57,19 +59,24 @@ pub(crate) fn run(seeds: &[u64], manner: Manner) -> io::Result<bool> {
     outcome.map_err(|_| io::Error::other("the simulator has panicked"))
 }
 
-fn simulate(seed: u64, Manner { shown, ignores_permit, dialects, case, reports_all }: Manner) -> bool {
+fn simulate(seed: u64, manner: Manner) -> bool {
+    let Manner { shown, ignores_permit, dialects, rebalance_delay, case, reports_all } = manner;
     sys::enter(seed);
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
     let mut rng = Rng::new(seed);
-    let with_dialects = |setup: Setup| Setup { dialects: dialects.unwrap_or(setup.dialects), ..setup };
+    let with_brokers = |setup: Setup| Setup {
+        dialects: dialects.unwrap_or(setup.dialects),
+        rebalance_delay: rebalance_delay.map_or(setup.rebalance_delay, |of| Duration::from_secs(of.into())),
+        ..setup
+    };
     let (setup, steps) = match case {
         Some(case) => {
             let (setup, steps) = case.draw(seed, &mut rng);
-            (with_dialects(setup), steps)
+            (with_brokers(setup), steps)
         }
         None => {
-            let setup = with_dialects(Setup { ignores_permit, ..Setup::draw(seed, &mut rng) });
+            let setup = with_brokers(Setup { ignores_permit, ..Setup::draw(seed, &mut rng) });
             let steps = plan::draw(&setup, &mut rng);
             (setup, steps)
         }
@@ -93,7 +100,10 @@ fn simulate(seed: u64, Manner { shown, ignores_permit, dialects, case, reports_a
         let met = known::option();
         let case =
             dialects.map_or(case.clone(), |[first, second]| format!("{case} --dialects {first},{second}"));
-        lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag}{case}{met} --log info\n"));
+        let delay =
+            rebalance_delay.map(|seconds| format!(" --rebalance-delay {seconds}")).unwrap_or_default();
+        lines
+            .push(format!("replay: cargo xtask simulate --seed {seed}{flag}{case}{delay}{met} --log info\n"));
     }
     if reports_all || !has_passed {
         // One write, because other processes print too.

@@ -208,6 +208,12 @@ fn a_group_reads_nothing_again_because_of_the_cluster_that_it_has_left() {
 }
 
 #[test]
+fn a_placeholder_takes_the_last_commit_of_a_member_whose_cluster_is_lost() {
+    simulate("--case old-cluster-fails-after-a-switch --seed 0 --dialects redpanda,redpanda");
+    simulate("--case old-cluster-fails-after-a-switch --seed 1 --rebalance-delay 3");
+}
+
+#[test]
 fn an_engine_with_small_steps_gets_over_a_failover() {
     simulate("--case small-steps-after-a-failover --seeds 0..4");
 }

@@ -124,7 +124,10 @@ impl Commit {
         else {
             return Next::Answer(commit.answer(cx));
         };
-        let body = commit.request.clone().with("Topics", home.get("Topics").clone());
+        let mut body = commit.request.clone().with("Topics", home.get("Topics").clone());
+        if commit.by.orphan.is_some() {
+            body = entries::as_placeholder(body, commit.by.home.0, &commit.by.group, cx);
+        }
         let mut call = call(commit.by.home.0, &commit.by.group, key, body, STANDBY_TIMEOUT);
         if key == ApiKey::TXN_OFFSET_COMMIT {
             // It says whether the request may begin the transaction.

@@ -61,12 +61,17 @@ pub(super) fn write<'a>(
     partitions: impl IntoIterator<Item = (&'a str, Struct)>,
     cx: &Context<'_>,
 ) -> Option<Call> {
-    let mut body = commits::without_member(commits::by_topic(partitions)?).with("GroupId", group);
+    let body = commits::without_member(commits::by_topic(partitions)?).with("GroupId", group);
+    Some(call(cluster, group, ApiKey::OFFSET_COMMIT, as_placeholder(body, cluster, group, cx), STANDBY_WAIT))
+}
+
+/// Takes a commit without a member. A group with a placeholder accepts it only in the name of that.
+pub(super) fn as_placeholder(body: Struct, cluster: ClusterId, group: &str, cx: &Context<'_>) -> Struct {
     let term = cx.chain.one_log.as_ref().and_then(|one_log| one_log.term(cluster));
-    if let Some(placeholder) = term.and_then(|term| cx.chain.members.placeholder(&term.cluster.name, group)) {
-        body = placeholder.adopt(body);
+    match term.and_then(|term| cx.chain.members.placeholder(&term.cluster.name, group)) {
+        Some(placeholder) => placeholder.adopt(body),
+        None => body,
     }
-    Some(call(cluster, group, ApiKey::OFFSET_COMMIT, body, STANDBY_WAIT))
 }
 
 #[cfg(test)]

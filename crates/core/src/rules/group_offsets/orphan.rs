@@ -42,8 +42,10 @@ impl Orphan {
         (!is_copied || self.is_late).then(|| self.code(error::UNKNOWN_MEMBER_ID))
     }
 
-    /// The code for the client. UNKNOWN_MEMBER_ID would make a cooperative member give up its positions.
+    /// The code for the client. UNKNOWN_MEMBER_ID would make a cooperative member give up its positions, and so would the error
+    /// for the generation of a placeholder.
     pub(super) fn code(self, code: i16) -> i16 {
-        if self.is_classic && code == error::UNKNOWN_MEMBER_ID { error::REBALANCE_IN_PROGRESS } else { code }
+        let is_refused = matches!(code, error::UNKNOWN_MEMBER_ID | error::ILLEGAL_GENERATION);
+        if self.is_classic && is_refused { error::REBALANCE_IN_PROGRESS } else { code }
     }
 }
