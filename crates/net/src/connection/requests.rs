@@ -88,7 +88,14 @@ impl Connection {
                 Poll::Ready(Err(error)) => self.end = Some(error),
             }
         }
-        if self.end.is_some() && self.session.held().is_some_and(Session::is_harmful_when_late) {
+        if self.end.is_some() {
+            self.drop_held_request();
+        }
+    }
+
+    /// Call it once the client has closed its side. A mesh reads on while one of its chains holds a request.
+    pub(super) fn drop_held_request(&mut self) {
+        if self.session.held().is_some_and(Session::is_harmful_when_late) {
             self.drop_late_request();
         }
     }

@@ -61,3 +61,8 @@ fn a_restarted_instance_lets_no_removed_member_undo_a_reset() {
 fn the_held_join_of_a_cut_connection_fences_no_static_member() {
     simulate("--seed 9000244");
 }
+
+#[test]
+fn a_mesh_drops_the_held_join_of_a_cut_connection_too() {
+    simulate("--seed 9002204");
+}
