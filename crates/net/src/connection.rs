@@ -244,10 +244,7 @@ impl Connection {
         moved |= self.write_client(cx);
         self.note_pauses();
         if self.linger_until.is_some() {
-            self.drop_held_request();
-            if self.is_delivered() {
-                self.close(CloseReason::ClientClosed, "the client closed its connection".into());
-            }
+            self.linger();
         }
         let is_idle = || self.session.is_drained() && self.output.is_empty() && self.upstreams.queued() == 0;
         if self.draining && is_idle() {

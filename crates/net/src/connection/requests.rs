@@ -93,8 +93,16 @@ impl Connection {
         }
     }
 
-    /// Call it once the client has closed its side. A mesh reads on while one of its chains holds a request.
-    pub(super) fn drop_held_request(&mut self) {
+    /// Closes the connection of a client that has left, once nothing of it is to be delivered any more.
+    pub(super) fn linger(&mut self) {
+        // A mesh reads on while one of its chains holds a request.
+        self.drop_held_request();
+        if self.is_delivered() {
+            self.close(CloseReason::ClientClosed, "the client closed its connection".into());
+        }
+    }
+
+    fn drop_held_request(&mut self) {
         if self.session.held().is_some_and(Session::is_harmful_when_late) {
             self.drop_late_request();
         }
@@ -126,7 +134,7 @@ impl Connection {
     /// Whether everything that the client sent before it closed has been delivered to brokers. Clients close at once
     /// after requests without a response that matters: a Produce with acks=0, or LeaveGroup. Other writes count when they are answered,
     /// because until then a close discards them.
-    pub(super) fn is_delivered(&self) -> bool {
+    fn is_delivered(&self) -> bool {
         let more = input::missing(&self.input) == 0 && !self.session.is_receiving();
         let is_sent = !more && !self.session.is_routing() && self.upstreams.queued() == 0;
         is_sent && !self.upstreams.have_unanswered_write()
