@@ -91,7 +91,7 @@ impl Writer {
             rejoining: BTreeMap::new(),
             unread: BTreeMap::new(),
             enclosed_at: None,
-            data_due: link.now() + CHECK_EVERY,
+            data_due: link.now(),
             source: Source::new(&link),
             coordinators: Brokers::new(&link.source),
             index: Partition::new(&link, INDEX),
@@ -119,6 +119,8 @@ impl Writer {
             draft.settle(i64::MAX);
             self.seal(draft, false).await?;
         }
+        // A loss may have ended the last writer. A round would take that fault back, and the standby could join without the data.
+        self.check_data().await?;
         while may_write(&link) {
             let is_awaited = link.is_awaited();
             let has_left = was_awaited && !is_awaited;
