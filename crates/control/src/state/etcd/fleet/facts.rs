@@ -115,3 +115,31 @@ fn origin(key: &str) -> Option<(PeerId, u64)> {
     let (process, number) = key.rsplit_once('/')?.1.split_once('-')?;
     Some((PeerId(u64::from_str_radix(process, 16).ok()?), number.parse().ok()?))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base64::{Engine, engine::general_purpose::STANDARD};
+    use pointsman_core::fleet::facts::Fact;
+    use serde_json::json;
+
+    #[test]
+    fn only_the_joins_from_before_the_first_registration_are_skipped() {
+        let member = ("a".into(), "g".into(), "one".into());
+        let sent = [Fact::Joined(member.clone(), 1, None), Fact::Left(member)];
+        let mut facts = Facts::new("/p", "new", None);
+        let mut read = |revision: u64, registration| {
+            let entry = json!({
+                "key": STANDARD.encode("/p/fleet/facts/other/0"),
+                "value": STANDARD.encode(json!({ "main": sent }).to_string()),
+                "mod_revision": revision.to_string(),
+            });
+            facts.receive(&serde_json::from_value(json!({ "kvs": [entry] })).unwrap(), registration);
+            Vec::from_iter(facts.take().into_iter().flat_map(|batch| batch.facts).map(|(_, fact)| fact))
+        };
+
+        assert_eq!(read(9, 10), sent[1..]);
+        assert_eq!(read(11, 10), sent);
+        assert_eq!(read(12, 20), sent, "after a lost lease");
+    }
+}
