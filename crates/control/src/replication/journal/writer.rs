@@ -143,7 +143,12 @@ impl Writer {
             link.journal.fault.send_replace(None);
             self.source.watch(link.journal.read(|journal| ends(&journal.tails).collect()));
             self.write_checkpoint().await?;
-            self.check_data().await?;
+            if link.now() >= self.data_due {
+                // A standby that does not answer shows in the rounds.
+                self.check_data()
+                    .await
+                    .or_else(|fault| if fault.is_transient() { Ok(()) } else { Err(fault) })?;
+            }
             let _ = timeout(IDLE, link.journal.due.notified()).await;
         }
         Ok(())
@@ -174,12 +179,12 @@ impl Writer {
     async fn check_data(&mut self) -> Result<(), Fault> {
         let first =
             |journal: &Journal| journal.data.iter().find(|range| !range.is_empty()).map(|range| range.start);
-        if self.link.now() < self.data_due || self.link.journal.read(first).is_none() {
+        if self.link.journal.read(first).is_none() {
             return Ok(());
         }
         self.data_due = self.link.now() + CHECK_EVERY;
         // The writer deletes data only after the seal that drops them. So in this order that never looks like a loss.
-        let Ok(start) = self.data.offset(START).await else { return Ok(()) };
+        let start = self.data.offset(START).await?;
         if self.link.journal.read(first).is_some_and(|first| first < start) {
             return Err(Fault::lasting("its records were deleted on the standby"));
         }
