@@ -58,6 +58,11 @@ fn a_restarted_instance_lets_no_removed_member_undo_a_reset() {
 }
 
 #[test]
+fn the_offsets_of_an_older_barrier_undo_no_reset() {
+    simulate("--seed 9001476");
+}
+
+#[test]
 fn the_held_join_of_a_cut_connection_fences_no_static_member() {
     simulate("--seed 9000244");
 }

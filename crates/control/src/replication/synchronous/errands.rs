@@ -275,10 +275,12 @@ impl Runner {
             for (log, noted) in logs {
                 let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
                 let Some(present) = present.filter(|_| link.awaits_commits(&log)) else { continue };
-                let wanted = noted.unwrap_or(present);
-                if let Some(commit) =
-                    self.change(&plan, &log, (wanted, found), may_lower && wanted == present)?
-                {
+                let is_current = noted.is_none_or(|noted| noted == present);
+                // A reset since the barrier has reached the standby too, and the noted commit would undo it there.
+                let number = |commit| position(&link.log(&log), &link.source, commit);
+                let wanted =
+                    noted.filter(|noted| is_current || number(noted) <= number(present)).unwrap_or(present);
+                if let Some(commit) = self.change(&plan, &log, (wanted, found), may_lower && is_current)? {
                     changed.entry(group.clone()).or_default().insert(log, commit);
                 }
             }
