@@ -31,6 +31,7 @@ mod rights;
 mod run;
 mod screen;
 mod service;
+mod signals;
 mod state;
 mod status;
 mod switch;

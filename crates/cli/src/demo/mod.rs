@@ -24,12 +24,11 @@ mod synchronous;
 pub(crate) mod traffic;
 mod view;
 
-use crate::args::DemoArgs as Options;
+use crate::{args::DemoArgs as Options, signals::unless_signalled};
 use report::Outcome;
 use scene::Scene;
 use stage::Stage;
-use std::{future::pending, io::Write, process::ExitCode, time::Duration};
-use tokio::signal::unix::{SignalKind, signal};
+use std::{io::Write, process::ExitCode, time::Duration};
 
 /// What still blocks a thread holds the end up for so long at most.
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
@@ -59,12 +58,7 @@ pub(crate) fn run(options: Options) -> ExitCode {
     let outcome =
         tokio::runtime::Runtime::new().map_err(|e| format!("no runtime: {e}")).and_then(|runtime| {
             // What is on stage ends when it is dropped, and its files go with it.
-            let outcome = runtime.block_on(async {
-                tokio::select! {
-                    outcome = played => outcome,
-                    signal = ended() => Err(format!("ended by {signal}")),
-                }
-            });
+            let outcome = runtime.block_on(unless_signalled(played));
             runtime.shutdown_timeout(ENDS_WITHIN);
             outcome
         });
@@ -79,16 +73,6 @@ pub(crate) fn run(options: Options) -> ExitCode {
             say(&format!("the demo could not be played: {error}"));
             ExitCode::FAILURE
         }
-    }
-}
-
-/// Waits for SIGTERM or SIGINT.
-async fn ended() -> &'static str {
-    let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
-    let (Ok(mut terminate), Ok(mut interrupt)) = signals else { return pending().await };
-    tokio::select! {
-        _ = terminate.recv() => "SIGTERM",
-        _ = interrupt.recv() => "SIGINT",
     }
 }
 

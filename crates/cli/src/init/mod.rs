@@ -23,14 +23,15 @@ use crate::{
     check,
     error::Error,
     output::{self, File},
-    say, tell,
+    say,
+    signals::unless_signalled,
+    tell,
 };
 use access::{Access, Source};
 use draft::{Cluster, Draft};
 use pointsman_core::config::Config;
 use properties::Properties;
 use std::{ffi::OsStr, net::Ipv4Addr, path::Path, process::ExitCode};
-use tokio::signal::unix::{SignalKind, signal};
 use trial::Trial;
 
 const FIRST_PORT: u16 = 9092;
@@ -166,14 +167,5 @@ fn check_entrance(args: &InitArgs, config: &Config) -> Result<(), String> {
 /// A signal drops the work, which removes the secrets of its trial.
 fn until_signal<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let runtime = tokio::runtime::Runtime::new().map_err(|error| error.to_string())?;
-    runtime.block_on(async {
-        let listen = |kind| signal(kind).map_err(|error| error.to_string());
-        let (mut interrupt, mut terminate) =
-            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-        tokio::select! {
-            done = work => done,
-            _ = interrupt.recv() => Err("interrupted".into()),
-            _ = terminate.recv() => Err("terminated".into()),
-        }
-    })
+    runtime.block_on(unless_signalled(work))
 }
