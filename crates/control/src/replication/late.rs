@@ -16,7 +16,7 @@ use crate::kafka::{ACKS_MS, Brokers, CallError};
 use pointsman_core::{
     TopicPartition,
     fleet::facts::Fact,
-    limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST},
+    limits::{COPY_DISCARDS, COPY_LATE_BYTES, COPY_REQUEST, COPY_SEARCHED_KEYS},
     log::{
         OPEN, Places, Rule, Span,
         copy::{DeletedKeys, Discards, Fetched, FetchedBatch, ForeignRecords, LateRecords, Owed, Searched},
@@ -146,7 +146,7 @@ impl Deliverer {
     /// Reads the late records, and compares them with all that the active cluster has got since.
     async fn prepare(&mut self, log: &TopicPartition, order: Order) -> Result<Delivery, Fault> {
         let Order { place, tail, is_table, .. } = order;
-        let (searched, premises) = self.take_search(log, &order);
+        let (mut searched, premises) = self.take_search(log, &order);
         let ids = self.link.around.producers.as_ref().map(|producers| producers.ids).unwrap_or_default();
         let mut records: Box<dyn Owed> = match tail {
             Some(tail) => {
@@ -186,6 +186,9 @@ impl Deliverer {
             }
         }
         let has_read_all = records.end() >= place.number(place.end);
+        // The last pass has nobody to remember keys for.
+        searched.limit_keys(if has_read_all { 0 } else { self.room_for_keys() });
+        records.compare_skipped(&searched);
         if records.needs_look_ahead() {
             let holder =
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
@@ -237,6 +240,12 @@ impl Deliverer {
         let premises = self.premises(log, order);
         let holds = |search: &Search| search.premises == premises && search.from <= order.place.first;
         (self.searches.remove(log).filter(holds).map(|search| search.searched).unwrap_or_default(), premises)
+    }
+
+    /// What the searches of the other partitions leave.
+    fn room_for_keys(&self) -> usize {
+        COPY_SEARCHED_KEYS
+            .saturating_sub(self.searches.values().map(|search| search.searched.key_count()).sum())
     }
 
     fn premises(&self, log: &TopicPartition, order: &Order) -> Premises {

@@ -26,6 +26,9 @@ pub const COPY_LATE_BYTES: usize = 16 << 20;
 pub const COPY_SEARCHED_RANGES: usize = 256;
 /// Producers whose first batches a delivery tells from their others. All batches of further ones are read again. About 40 KiB.
 pub const COPY_SEARCHED_PRODUCERS: usize = 1_024;
+/// Keys with a new value that the deliveries to one cluster remember. Batches with further keys are read again. 16 bytes each, in a tree
+/// that is two thirds full: about 26 MiB.
+pub const COPY_SEARCHED_KEYS: usize = 1 << 20;
 /// A log with no more offsets needs no first copy. After an early failover its records are late, like any others.
 pub const COPY_SHORT_HISTORY: i64 = 10_000;
 /// The longest time for a request of the copier, with its connection.
@@ -112,6 +115,10 @@ pub const REPLAY_WRITERS: usize = 8;
 pub const REPLAY_WINDOW: usize = 64;
 /// Bytes of batches in the journal of a standby. With more it is no longer in sync.
 pub const JOURNAL_BYTES: u64 = 4 << 30;
+/// Bytes of batches in one record of its data, unless one fetch of a partition has more. Hosted clusters take 8 MiB.
+pub const JOURNAL_RECORD_BYTES: usize = 4 * COPY_PARTITION_BYTES;
+/// Such records that are written in one round trip: 16 MiB, which at 50 ms allows 335 MB/s.
+pub const JOURNAL_WINDOW: usize = 4;
 /// Transactions that a journal describes at a time. With more the standby is no longer in sync.
 pub const JOURNAL_TRANSACTIONS: usize = 10_000;
 /// How long it keeps one that has ended. Its producer repeats a commit whose answer was lost.

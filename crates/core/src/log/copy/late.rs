@@ -9,7 +9,7 @@ use super::{
     pack::Merger,
     resent::ResentBatches,
     run,
-    searched::Relevance,
+    searched::{Relevance, Searched},
 };
 use crate::{
     fleet::facts::CopiedBatch,
@@ -56,6 +56,9 @@ pub trait Owed: Send + Sync {
 
     /// What a compared batch of the open span means for the records from [`end`](Self::end) on.
     fn relevance(&self, batch: &FetchedBatch<'_>) -> Relevance;
+
+    /// Takes the place of [`compare`](Self::compare) for the batches that earlier passes have searched, and that this one skips.
+    fn compare_skipped(&mut self, _: &Searched) {}
 
     /// Whether no further batch of the log can change anything.
     fn is_settled(&self) -> bool;
@@ -393,15 +396,20 @@ impl Owed for LateRecords {
     fn relevance(&self, batch: &FetchedBatch<'_>) -> Relevance {
         if !batch.is_committed || run::late_end(&batch.header).is_some_and(|end| end <= self.end()) {
             Relevance::None
-        } else if self.keys.is_some()
-            || Run::is_of_copier(batch.header.producer_id)
-            || batch.clean_base().is_some()
-        {
+        } else if Run::is_of_copier(batch.header.producer_id) || batch.clean_base().is_some() {
             Relevance::Always
+        } else if self.keys.is_some() {
+            Relevance::ByKeys
         } else if batch.is_idempotent() {
             Relevance::IfResent
         } else {
             Relevance::None
+        }
+    }
+
+    fn compare_skipped(&mut self, searched: &Searched) {
+        if let Some(keys) = self.keys.as_mut().filter(|_| Rule::Newest.holds()) {
+            keys.retain(|key, _| !searched.has_key(key));
         }
     }
 

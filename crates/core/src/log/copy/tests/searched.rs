@@ -21,6 +21,7 @@ fn pass(
     while let Some(offset) = late.wanted() {
         late.add(&tail.fetch(offset, 1).batches().unwrap()[0]).unwrap();
     }
+    late.compare_skipped(known);
     let (mut offset, mut read) = (known.next(0), 0);
     while offset < log.end {
         let fetched = log.fetch(offset, 1);
@@ -50,11 +51,13 @@ proptest! {
         resent in 0..=COPY_WINDOW,
         traffic in prop::collection::vec(prop::collection::vec(0..24_u8, 0..4), 14),
         is_table in any::<bool>(),
+        key_limit in 0..30_usize,
     ) {
         let mut tail = Partition::default();
         write(&mut tail, &keys, PRODUCER, 0);
         let logs = [true, false].map(|remembers| {
             let (mut log, mut known) = (Partition::default(), Searched::default());
+            known.limit_keys(key_limit);
             tail.batches[keys.len() - resent..].iter().for_each(|batch| log.push(batch.clone()));
             for (first, keys) in (0..tail.end).step_by(3).zip(&traffic) {
                 let sequence = 100 + i32::try_from(log.end).unwrap();
@@ -79,6 +82,19 @@ fn each_batch_of_the_log_is_read_once_except_the_first_ones_of_a_producer() {
     let read = (0..100).map(|first| pass(&tail, [first, first + 1], false, &mut log, &mut known));
 
     assert_eq!(read.sum::<usize>(), 200 + 99 * (1 + COPY_WINDOW));
+}
+
+#[test]
+fn the_new_records_of_a_table_are_read_once_and_replace_the_late_values_of_each_pass() {
+    let (late, new) = (Vec::from_iter(0..100), Vec::from_iter(50..250));
+    let (tail, mut log, mut known) = (Partition::of(&late), Partition::default(), Searched::default());
+    write(&mut log, &new, PRODUCER, 0);
+    known.limit_keys(new.len());
+
+    let read = (0..100).map(|first| pass(&tail, [first, first + 1], true, &mut log, &mut known));
+
+    assert_eq!(read.sum::<usize>(), 200 + 50 + 99 * COPY_WINDOW);
+    assert_eq!(log.end, 200 + 50, "only the keys below 50 have no new value");
 }
 
 #[test]
