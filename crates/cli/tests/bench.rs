@@ -33,6 +33,19 @@ fn scale_measures_a_binary_at_a_relative_path_and_draws_every_curve() {
     assert_eq!(read("svg").matches("<polyline").count(), 3 * 6);
 }
 
+/// A timer for each request would wake them hundreds of times. A new snapshot wakes each thread once or twice.
+#[test]
+#[ignore = "needs all cores"]
+fn a_connection_that_has_its_answer_is_not_woken() {
+    let _alone = MACHINE.lock();
+    let args =
+        "--scale --quick --connections 400 --binary".split(' ').chain([env!("CARGO_BIN_EXE_pointsman")]);
+
+    let wake_ups = bench::wake_ups_of_idle_connections(&args.map(str::to_owned).collect::<Vec<_>>());
+
+    assert!(wake_ups.as_ref().is_ok_and(|count| *count <= 20), "{wake_ups:?}");
+}
+
 /// The benchmark fails unless offsets are translated after the switch, and only then.
 #[test]
 #[ignore = "needs all cores"]

@@ -76,7 +76,7 @@ pub(crate) struct Connection {
     period: u64,
     /// [`Permit::losses`](pointsman_core::fleet::Permit::losses) when it was accepted.
     losses: u64,
-    /// When it next looks for a Produce without an answer. So no request sets a timer of its own.
+    /// When it next looks for a Produce without an answer. [`Now::MAX`]: none is waiting.
     silence_at: Now,
     /// What peers must know before anything is sent.
     wait: lockstep::Wait,

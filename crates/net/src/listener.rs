@@ -115,7 +115,7 @@ pub struct DataPlane {
     stop: CancellationToken,
     abort: CancellationToken,
     wake_list: Arc<WakeList>,
-    _waking: AbortOnDropHandle<()>,
+    _waking: [AbortOnDropHandle<()>; 2],
     generations: Arc<Generations>,
     snapshots: watch::Receiver<Arc<Snapshot>>,
     signals: Arc<Signals>,
@@ -146,9 +146,10 @@ impl DataPlane {
     ) -> Self {
         let (tasks, stop, abort) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
         let wake_list = Arc::<WakeList>::default();
-        // Not one of `tasks`: it has to run until the last of them has ended.
+        // Not among `tasks`: they have to run until the last of them has ended.
         let waking = wake_list.clone().run(snapshots.clone(), stop.clone(), abort.clone());
-        let _waking = AbortOnDropHandle::new(tokio::spawn(waking));
+        let _waking =
+            [tokio::spawn(waking), tokio::spawn(wake_list.clone().remind())].map(AbortOnDropHandle::new);
         let pipes = Pipes::default();
         Self {
             tasks,

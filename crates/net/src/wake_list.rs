@@ -1,4 +1,4 @@
-//! The wake list: it wakes all connections for a new snapshot or a shutdown.
+//! The wake list: it wakes all connections for a new snapshot or a shutdown, and reminds those that wait for a broker.
 //!
 //! A connection registers its waker once, and reads a few atomics in each round. Waiting for each event separately
 //! would cost several locks in each wait.
@@ -11,17 +11,27 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     task::Waker,
+    time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{sync::watch, time::sleep};
 use tokio_util::sync::CancellationToken;
+
+/// Time between two [reminders](WakeList::remind).
+pub(crate) const REMINDER: Duration = Duration::from_secs(1);
 
 /// The wakers of all connections, and the state of the shutdown.
 #[derive(Debug, Default)]
 pub(crate) struct WakeList {
     next: AtomicU64,
-    wakers: Mutex<HashMap<u64, Waker>>,
+    entries: Mutex<HashMap<u64, Entry>>,
     stopping: AtomicBool,
     aborting: AtomicBool,
+}
+
+#[derive(Debug)]
+struct Entry {
+    waker: Waker,
+    wants_reminder: Arc<AtomicBool>,
 }
 
 impl WakeList {
@@ -47,18 +57,29 @@ impl WakeList {
                 () = stop.cancelled(), if !stopping => self.stopping.store(true, Ordering::Release),
                 () = abort.cancelled() => self.aborting.store(true, Ordering::Release),
             }
-            self.wakers().values().for_each(Waker::wake_by_ref);
+            self.entries().values().for_each(|entry| entry.waker.wake_by_ref());
+        }
+    }
+
+    /// Wakes the connections that have asked for it, for ever. So a wait that nearly always ends soon needs no timer.
+    pub(crate) async fn remind(self: Arc<Self>) {
+        loop {
+            sleep(REMINDER).await;
+            for entry in self.entries().values().filter(|entry| entry.wants_reminder.load(Ordering::Relaxed))
+            {
+                entry.waker.wake_by_ref();
+            }
         }
     }
 
     /// Adds a connection.
     pub(crate) fn subscribe(self: &Arc<Self>) -> Subscription {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        Subscription { wake_list: self.clone(), number, waker: None }
+        Subscription { wake_list: self.clone(), number, waker: None, wants_reminder: Arc::default() }
     }
 
-    fn wakers(&self) -> MutexGuard<'_, HashMap<u64, Waker>> {
-        self.wakers.lock().unwrap_or_else(PoisonError::into_inner)
+    fn entries(&self) -> MutexGuard<'_, HashMap<u64, Entry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -69,15 +90,23 @@ pub(crate) struct Subscription {
     number: u64,
     /// The registered waker.
     waker: Option<Waker>,
+    wants_reminder: Arc<AtomicBool>,
 }
 
 impl Subscription {
     /// Registers the waker of the task. Call this before you check for events, so that none is missed.
     pub(crate) fn listen(&mut self, waker: &Waker) {
         if self.waker.as_ref().is_none_or(|known| !known.will_wake(waker)) {
-            self.wake_list.wakers().insert(self.number, waker.clone());
+            let entry = Entry { waker: waker.clone(), wants_reminder: self.wants_reminder.clone() };
+            self.wake_list.entries().insert(self.number, entry);
             self.waker = Some(waker.clone());
         }
+    }
+
+    /// While this is set, the task is woken after each [`REMINDER`].
+    #[inline]
+    pub(crate) fn set_reminder(&self, is_wanted: bool) {
+        self.wants_reminder.store(is_wanted, Ordering::Relaxed);
     }
 
     /// The process shuts down: begin nothing new.
@@ -93,6 +122,6 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        self.wake_list.wakers().remove(&self.number);
+        self.wake_list.entries().remove(&self.number);
     }
 }

@@ -1,6 +1,7 @@
 //! The one timer of a connection.
 
 use super::Connection;
+use crate::wake_list::REMINDER;
 use pointsman_core::{Now, limits};
 use std::task::Context;
 
@@ -17,19 +18,25 @@ impl Connection {
         is_due
     }
 
-    /// Notices a broker that answers no Produce. Returns when it has to be called again.
+    /// Notices a broker that answers no Produce. Returns when the timer has to call it again.
+    ///
+    /// A timer for each Produce would wake a connection that has long had its answer. So it is set only after a reminder.
     #[inline]
     fn check_silence(&mut self) -> Now {
-        if self.silence_at <= self.now {
+        let is_waiting = self.session.awaits_acknowledgement();
+        self.subscription.set_reminder(is_waiting);
+        if !is_waiting {
             self.silence_at = Now::MAX;
-            // Otherwise the answer may be there, and unread.
-            if self.output.is_empty() && !self.wait.is_on() && self.session.awaits_acknowledgement() {
-                self.session.complain_of_silence(self.now);
-            }
+            return Now::MAX;
         }
-        if self.silence_at == Now::MAX && self.session.awaits_acknowledgement() {
+        let is_due = self.silence_at <= self.now;
+        // Otherwise the answer may be there, and unread.
+        if is_due && self.output.is_empty() && !self.wait.is_on() {
+            self.session.complain_of_silence(self.now);
+        }
+        if is_due || self.silence_at == Now::MAX {
             self.silence_at = self.now + limits::UNANSWERED;
         }
-        self.silence_at
+        if self.silence_at <= self.now + REMINDER { self.silence_at } else { Now::MAX }
     }
 }

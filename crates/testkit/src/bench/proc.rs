@@ -84,6 +84,15 @@ pub(super) fn of_one(pid: u32) -> Result<Usage, String> {
     })
 }
 
+/// The context switches of the threads whose name begins so.
+pub(super) fn switches_of(pid: u32, prefix: &str) -> Result<u64, String> {
+    let is_named = |status: &String| {
+        status.strip_prefix("Name:").is_some_and(|name| name.trim_start().starts_with(prefix))
+    };
+    let counts = threads(pid, "status").filter(is_named).map(|status| switches(&status));
+    counts.reduce(|sum, count| sum + count).ok_or_else(|| format!("process {pid} has no thread {prefix}"))
+}
+
 fn threads(pid: u32, file: &'static str) -> impl Iterator<Item = String> {
     let entries = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     entries.filter_map(move |entry| fs::read_to_string(entry.path().join(file)).ok())

@@ -8,7 +8,7 @@ mod report;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use super::Results;
@@ -29,6 +29,8 @@ use report::Reading;
 const STORM_CLIENTS: usize = 10_000;
 /// Open files that connections leave free, here and in Pointsman.
 const SPARE_FILES: usize = 500;
+/// Longer than any timer that a request can leave behind, except for the idle limit.
+const AFTERMATH: Duration = Duration::from_secs(4);
 
 /// What all measurements share.
 struct Stage<'a> {
@@ -70,6 +72,22 @@ pub(super) fn run(options: &Options, results: &Results) -> Result<String, String
             &format!("The limit of {files} open files allows only {connections} of {wanted} connections.\n");
     }
     Ok(format!("{text}curves: {}\nresults: {}", image.display(), results.path.display()))
+}
+
+/// How often the threads of the connections wake up after each of `--connections` clients has written one record.
+///
+/// # Errors
+/// Wrong arguments, or a measurement that failed.
+pub fn wake_ups_of_idle_connections(args: &[String]) -> Result<u64, String> {
+    let options = Options::parse(args)?;
+    allow_files();
+    let stage = Stage::new(&options)?;
+    let (proxy, target) = stage.start(Axis::Connections, options.connections)?;
+    let idle = (0..options.connections).map(|_| load::used_connection(&target));
+    let _idle = idle.collect::<Result<Vec<_>, _>>()?;
+    let before = proc::switches_of(proxy.pid(), "connections")?;
+    thread::sleep(AFTERMATH);
+    Ok(proc::switches_of(proxy.pid(), "connections")? - before)
 }
 
 /// In hundreds. Each connection takes two files here, the client's and the sink's, and two in Pointsman.
