@@ -235,7 +235,8 @@ impl Session {
                 self.send_whole(id, part.peer, BytesMut::from(parts::part_frame(header, 0, &body)), out);
             }
             (parts, known) => {
-                self.send_parts(id, header, parts.into_iter(), known.into_iter().collect(), None, now, out);
+                let frames = parts.into_iter().map(|(part, body)| (part, [header, &body].concat()));
+                self.send_parts(id, header, frames, known.into_iter().collect(), None, now, out);
             }
         }
     }

@@ -251,6 +251,12 @@ impl Layout {
         });
     }
 
+    /// The bytes of the chosen entries.
+    pub(crate) fn size_of(&self, chosen: &[usize]) -> usize {
+        let entry = |number: &usize| Some(self.entry(self.items.get(self.item_of(*number))?, *number));
+        chosen.iter().filter_map(entry).map(|span| span.to.saturating_sub(span.from) as usize).sum()
+    }
+
     /// The body with the chosen entries only, and the items and groups that have such; numbers are in ascending order.
     pub(crate) fn with_entries(&self, body: &[u8], chosen: &[usize], out: &mut Vec<u8>) {
         if self.groups.is_empty() {

@@ -75,9 +75,11 @@ impl Session {
             Err(error) => return bad_request(error.to_string(), out),
         };
         let parts = groups.into_iter().map(|(peer, chosen)| {
-            let mut body = Vec::new();
-            whole.layout.with_entries(&whole.body, &chosen, &mut body);
-            (Part { peer, chosen }, body)
+            let mut frame = whole.header.to_vec();
+            // Records are copied once, unless the names of the topics need more room than this.
+            frame.reserve(whole.layout.size_of(&chosen) / 8 * 9 + 256);
+            whole.layout.with_entries(&whole.body, &chosen, &mut frame);
+            (Part { peer, chosen }, frame)
         });
         let scan = &exchange.scan;
         let wait = u64::try_from(scan.fetch.max_wait_ms.max(0)).unwrap_or(0);
@@ -102,22 +104,22 @@ impl Session {
             Err(error) => return bad_request(error.to_string(), out),
         };
         let parts = groups.into_iter().map(|(peer, chosen)| {
-            let mut body = Vec::new();
-            whole.layout.with_items(&whole.body, &chosen, &mut body);
-            (Part { peer, chosen }, body)
+            let mut frame = whole.header.to_vec();
+            whole.layout.with_items(&whole.body, &chosen, &mut frame);
+            (Part { peer, chosen }, frame)
         });
         self.send_parts(id, whole.header, parts, Vec::new(), None, now, out);
     }
 
     pub(crate) fn send_all(&mut self, id: ExchangeId, frame: &[u8], peers: Vec<Peer>, out: &mut Output) {
-        let Some((header, body)) = split_header(frame) else {
+        let Some((header, _)) = split_header(frame) else {
             return bad_request("a request without a header".into(), out);
         };
-        let parts = peers.into_iter().map(|peer| (Part { peer, chosen: Vec::new() }, body.to_vec()));
+        let parts = peers.into_iter().map(|peer| (Part { peer, chosen: Vec::new() }, frame.to_vec()));
         self.send_parts(id, header, parts, Vec::new(), None, Now::ZERO, out);
     }
 
-    /// `known` are the answers that are known already. Parts get the client's `header`: quotas go by the client id.
+    /// `known` are the answers that are known already. The frame of each part begins with the client's `header`: quotas go by the client id.
     #[allow(clippy::too_many_arguments, reason = "the one place where all kinds of splits come together")]
     pub(crate) fn send_parts(
         &mut self,
@@ -130,10 +132,10 @@ impl Session {
         out: &mut Output,
     ) {
         let mut merge = Merge { outstanding: VecDeque::new(), parts: known, deadline, open: false };
-        for (part, mut body) in parts {
-            self.fill_in(id, &part, &mut body);
-            self.name_topics(id, &part, &mut body);
-            self.send_part(id, header, part, &body, &mut merge, out);
+        for (part, mut frame) in parts {
+            self.fill_in(id, &part, &mut frame[header.len()..]);
+            self.name_topics(id, &part, &mut frame[header.len()..]);
+            self.send_part(id, header, part, frame, &mut merge, out);
         }
         if let Some(exchange) = self.exchange(id) {
             exchange.tried.extend(merge.outstanding.iter().map(|p| p.peer));
@@ -148,7 +150,7 @@ impl Session {
         id: ExchangeId,
         header: &[u8],
         part: Part,
-        body: &[u8],
+        frame: Vec<u8>,
         merge: &mut Merge,
         out: &mut Output,
     ) {
@@ -157,14 +159,14 @@ impl Session {
         let (key, answered) = (exchange.rule.key, !exchange.scan.no_response);
         let link = self.links.entry(to).or_default();
         // What stands before the client id differs from one request to the next.
-        let poll = (key == ApiKey::FETCH).then(|| Poll::of(&header[12..], body));
+        let poll = (key == ApiKey::FETCH).then(|| Poll::of(&header[12..], &frame[header.len()..]));
         match poll.and_then(|p| link.take_poll(p, id)) {
             Some(Taken::Answered(answer)) => return merge.parts.extend(self.numbered(id, to, answer)),
             Some(Taken::InFlight) => return merge.outstanding.push_back(part),
             None => {}
         }
         let correlation = link.note(answered.then_some(Purpose::Exchange { id, poll }));
-        let frame = part_frame(header, correlation, body);
+        let frame = finish_frame(frame, correlation);
         if answered {
             merge.outstanding.push_back(part);
         }
@@ -179,9 +181,11 @@ pub(crate) fn split_header(frame: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// A frame with the client's header and another body.
 pub(crate) fn part_frame(header: &[u8], correlation: i32, body: &[u8]) -> Bytes {
-    let mut frame = Vec::with_capacity(header.len() + body.len());
-    frame.extend_from_slice(header);
-    frame.extend_from_slice(body);
+    finish_frame([header, body].concat(), correlation)
+}
+
+/// Sets the size and the correlation id.
+fn finish_frame(mut frame: Vec<u8>, correlation: i32) -> Bytes {
     let size = u32::try_from(frame.len() - 4).unwrap_or(u32::MAX);
     frame[..4].copy_from_slice(&size.to_be_bytes());
     frame[8..12].copy_from_slice(&correlation.to_be_bytes());
