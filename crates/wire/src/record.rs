@@ -61,6 +61,7 @@ pub fn keyed(key: Option<&[u8]>, value: Option<&[u8]>, timestamp_ms: i64) -> Vec
     batch.extend([0xff; 14]);
     batch.extend(1_i32.to_be_bytes());
     put_length(&mut batch, head.len() + value.len() + 1);
+    batch.reserve_exact(head.len() + value.len() + 1);
     batch.extend(head);
     batch.extend(value);
     // No headers.

@@ -100,14 +100,25 @@ impl Partition {
 
     /// Returns the offset of the record.
     pub(super) async fn append(&mut self, value: &[u8]) -> Result<i64, Fault> {
-        let batches =
-            [(self.log.clone(), Bytes::from(record::single(value, Clock::unix_ms().cast_signed())))];
-        let link = self.link.clone();
-        let (node, side, mut admin) = self.connect().await?;
-        let _writing = link.begin_write().await;
-        let offset = side.part(side.ask(admin.produce(&batches, ACKS_MS)).await?.into_values().next())?;
+        Ok(self.append_all([value]).await?[0])
+    }
+
+    /// Writes records in one round trip, and returns the offset of each. After an error any of them may be written.
+    pub(super) async fn append_all(
+        &mut self,
+        values: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<Vec<i64>, Fault> {
+        let now_ms = Clock::unix_ms().cast_signed();
+        let batches = values.into_iter().map(|value| Bytes::from(record::single(value.as_ref(), now_ms)));
+        let requests = Vec::from_iter(batches.map(|batch| vec![(self.log.clone(), batch)]));
+        let node = self.take_leader().await?;
+        let (side, connection) = self.brokers.connection(node).await?;
+        let _writing = self.link.begin_write().await;
+        let answers = side.ask(connection.produce_all(&requests, ACKS_MS)).await?;
+        let offsets = answers.into_iter().map(|answer| side.part(answer.into_values().next()));
+        let offsets = offsets.collect::<Result<_, _>>()?;
         self.leader = Some(node);
-        Ok(offset)
+        Ok(offsets)
     }
 
     /// Appends to the index, and waits until this instance has read that far.
@@ -182,11 +193,16 @@ impl Partition {
     }
 
     async fn connect(&mut self) -> Result<(i32, &Side, Admin<'_>), Fault> {
-        let node = match self.leader.take() {
-            Some(node) => node,
-            None => self.find_leader().await.inspect_err(|_| (self.link.target.look_up)(&[]))?,
-        };
+        let node = self.take_leader().await?;
         self.brokers.admin(node).await.map(|(side, admin)| (node, side, admin))
+    }
+
+    /// The caller puts it back when its request has succeeded.
+    async fn take_leader(&mut self) -> Result<i32, Fault> {
+        match self.leader.take() {
+            Some(node) => Ok(node),
+            None => self.find_leader().await.inspect_err(|_| (self.link.target.look_up)(&[])),
+        }
     }
 
     async fn find_leader(&mut self) -> Result<i32, Fault> {

@@ -14,7 +14,7 @@ use crate::{
 };
 use pointsman_core::{
     Now, TopicPartition,
-    limits::{COPY_PARTITION_BYTES, COPY_REQUEST, JOURNAL_BYTES, JOURNAL_TRANSACTIONS},
+    limits::{COPY_REQUEST, JOURNAL_BYTES, JOURNAL_RECORD_BYTES, JOURNAL_TRANSACTIONS, JOURNAL_WINDOW},
     log::{
         copy::Fetched,
         journal::{Draft, Entry, Journal, Parts, Tail, Trim},
@@ -49,7 +49,8 @@ struct Writer {
     coordinators: Brokers,
     index: Partition,
     data: Partition,
-    /// Read, and not yet written.
+    /// Read, and not yet written: the values of full records, and the parts of the next one.
+    records: Vec<Vec<u8>>,
     parts: Parts,
     /// The last seal that it knows. Another one makes `trim` void.
     sealed: Option<i64>,
@@ -90,6 +91,7 @@ impl Writer {
             commits: 0,
             rejoining: BTreeMap::new(),
             unread: BTreeMap::new(),
+            records: Vec::new(),
             enclosed_at: None,
             data_due: link.now(),
             source: Source::new(&link),
@@ -246,7 +248,7 @@ impl Writer {
                 None => self.data.append(&value).await?,
             };
             self.enclosed_at = Some(offset);
-            note_data(&mut draft, offset, &value)?;
+            note_data(&mut draft, offset, value.len())?;
         }
         Ok(draft)
     }
@@ -356,7 +358,10 @@ impl Writer {
         }
         let batches = draft.read(log, &fetched)?;
         if !batches.is_empty() {
-            if self.parts.bytes() + batches.len() > 4 * COPY_PARTITION_BYTES {
+            if self.parts.bytes() + batches.len() > JOURNAL_RECORD_BYTES {
+                self.close_record();
+            }
+            if self.records.len() >= JOURNAL_WINDOW {
                 self.flush(draft).await?;
             }
             self.parts.0.push((log.clone(), batches));
@@ -364,8 +369,15 @@ impl Writer {
         Ok(Some(fetched.end))
     }
 
+    fn close_record(&mut self) {
+        if !self.parts.0.is_empty() {
+            self.records.push(std::mem::take(&mut self.parts).encode());
+        }
+    }
+
+    /// Writes the closed records.
     async fn flush(&mut self, draft: &mut Draft) -> Result<(), Fault> {
-        if self.parts.0.is_empty() {
+        if self.records.is_empty() {
             return Ok(());
         } else if draft.bytes() > JOURNAL_BYTES {
             return Err(Fault::lasting(format!(
@@ -373,16 +385,16 @@ impl Writer {
                 JOURNAL_BYTES >> 30
             )));
         }
-        let value = std::mem::take(&mut self.parts).encode();
-
-        let offset = self.data.append(&value).await?;
-        note_data(draft, offset, &value)
+        let sizes = Vec::from_iter(self.records.iter().map(Vec::len));
+        let offsets = self.data.append_all(std::mem::take(&mut self.records)).await?;
+        offsets.into_iter().zip(sizes).try_for_each(|(offset, size)| note_data(draft, offset, size))
     }
 
     async fn seal(&mut self, mut draft: Draft, is_whole: bool) -> Result<(), Fault> {
         if self.parts.bytes() > ENCLOSED_BYTES || draft.bytes() > JOURNAL_BYTES {
-            self.flush(&mut draft).await?;
+            self.close_record();
         }
+        self.flush(&mut draft).await?;
         let enclosed = (!self.parts.0.is_empty()).then(|| std::mem::take(&mut self.parts).encode());
         enclosed.iter().for_each(|value| draft.enclose(value));
         let first = |journal: &Journal| journal.data.first().map(|range| range.start);
@@ -459,8 +471,8 @@ async fn enter(link: &Link, index: &mut Partition, entry: &Entry) -> Result<i64,
         .map_err(|_| link.target.transient("Pointsman's user cannot read it, or a broker does not answer"))?
 }
 
-fn note_data(draft: &mut Draft, offset: i64, value: &[u8]) -> Result<(), Fault> {
-    draft.note_data(offset, value.len()).then_some(()).ok_or_else(|| Fault::lasting("a part of it is lost"))
+fn note_data(draft: &mut Draft, offset: i64, bytes: usize) -> Result<(), Fault> {
+    draft.note_data(offset, bytes).then_some(()).ok_or_else(|| Fault::lasting("a part of it is lost"))
 }
 
 /// The number at which the copy of a tail's partition ends; −1: that is not known.

@@ -266,13 +266,23 @@ public final class Jobs {
         }
     }
 
-    /** Sends the job's records at its rate, if it has one. Returns the seconds until the last acknowledgement. */
+    /** Sends the job's records at its rate and in its transactions, if it has those. Returns the seconds until the last acknowledgement. */
     private double send(KafkaProducer<byte[], byte[]> producer, IntFunction<ProducerRecord<byte[], byte[]>> record) throws Exception {
+        long perTransaction = number("transaction_records");
+        if (perTransaction > 0) {
+            producer.initTransactions();
+        }
         long rate = number("rate"), records = number("records"), start = System.nanoTime();
         AtomicReference<Exception> failure = new AtomicReference<>();
         for (int n = 0; n < records; n++) {
             LockSupport.parkNanos(rate == 0 ? 0 : start + n * 1_000_000_000L / rate - System.nanoTime());
+            if (perTransaction > 0 && n % perTransaction == 0) {
+                producer.beginTransaction();
+            }
             producer.send(record.apply(n), (at, e) -> failure.compareAndSet(null, e));
+            if (perTransaction > 0 && ((n + 1) % perTransaction == 0 || n + 1 == records)) {
+                producer.commitTransaction();
+            }
         }
         producer.flush();
         if (failure.get() != null) {

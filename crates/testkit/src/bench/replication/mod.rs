@@ -11,6 +11,7 @@ mod groups;
 mod growth;
 mod idle;
 mod late;
+mod leader;
 mod measure;
 mod mirrormaker;
 mod options;
@@ -77,6 +78,9 @@ pub(super) fn main(args: &[String]) -> Result<(), String> {
     }
     if options.has(Part::Groups) {
         groups::run(&options, &mut report);
+    }
+    if options.has(Part::Leader) {
+        leader::run(&options, &mut report);
     }
     println!("{}; load average {:.1}\n{options}\n", proc::machine(), process::load_average());
     report.finish()

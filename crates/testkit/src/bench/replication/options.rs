@@ -7,7 +7,7 @@ use crate::drill::replication::options::{Deployment, choose};
 
 pub(super) const USAGE: &str = "\
 cargo xtask bench --replication [options]
-  --parts A,B           default all but first-copy, late and groups
+  --parts A,B           default all but first-copy, late, groups and leader
                           cost      CPU time per GB, memory and the target's CPU time, beside MirrorMaker 2
                           delay     from a producer to a consumer of the copy at 2,000 records/s, beside MirrorMaker 2
                           distance  2,000 batches/s on one partition, over a round trip of 50 ms
@@ -22,9 +22,10 @@ cargo xtask bench --replication [options]
                           first-copy  time, CPU time and memory of a first copy, beside a tenth of its size; needs 2.3 times its size in target/drill
                           late      the same for late records; the brokers need 3.4 times their size in memory
                           groups    the same for groups that commit every 5 s
+                          leader    with --fleet: what the leader and the followers copy of topics with and without transactions
   --beside PATH         another Pointsman for streams, produce and partitions, without goals; repeatable
-  --rounds N            of cost, delay, failover, size, produce and partitions, default 3
-  --megabytes N         of records in a round of cost and produce, default 250
+  --rounds N            of cost, delay, failover, size, produce, partitions and leader, default 3
+  --megabytes N         of records in a round of cost, produce and leader, default 250
   --seconds N           of a measurement of delay, distance, idle, partitions and groups, default 10
   --partitions N        of idle and size, default 20000
   --first-copy-megabytes N  default 20000
@@ -35,7 +36,7 @@ cargo xtask bench --replication [options]
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 
-const PARTS: [(&str, Part); 14] = [
+const PARTS: [(&str, Part); 15] = [
     ("cost", Part::Cost),
     ("delay", Part::Delay),
     ("distance", Part::Distance),
@@ -50,9 +51,10 @@ const PARTS: [(&str, Part); 14] = [
     ("first-copy", Part::FirstCopy),
     ("late", Part::Late),
     ("groups", Part::Groups),
+    ("leader", Part::Leader),
 ];
 /// They take long, or need much space.
-const ON_REQUEST: [Part; 3] = [Part::FirstCopy, Part::Late, Part::Groups];
+const ON_REQUEST: [Part; 4] = [Part::FirstCopy, Part::Late, Part::Groups, Part::Leader];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
@@ -70,6 +72,7 @@ pub(super) enum Part {
     FirstCopy,
     Late,
     Groups,
+    Leader,
 }
 
 pub(super) struct Options {
