@@ -46,8 +46,11 @@ const IDLE_CHECK: Duration = Duration::from_secs(10);
 const PACKED_INLINE: usize = 128 << 10;
 /// A partition that returns so many bytes from one Fetch has a backlog.
 const BACKLOG: usize = COPY_PARTITION_BYTES / 2;
-/// A busy lane that no answer waits for lets records gather for so long. Otherwise it fills any spare CPU time with small requests.
-const LINGER: Duration = Duration::from_millis(10);
+/// A busy lane that no answer waits for lets records gather, at least and at most for so long. Otherwise it fills any spare CPU time
+/// with small requests.
+const LINGER: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
+/// Between these it waits so long for each partition, because each costs the copier and the broker time in every Fetch.
+const LINGER_PER_PARTITION: Duration = Duration::from_micros(100);
 /// It is busy if one Fetch returns so many bytes, or names more than [`ALWAYS_FETCHED`] partitions.
 const BUSY: usize = 64 << 10;
 
@@ -205,7 +208,7 @@ impl Lane {
         if !behind.is_empty() {
             self.divide(behind);
         } else if self.lingers(bytes) {
-            sleep(LINGER).await;
+            sleep(linger(self.partitions.len())).await;
         }
         Ok(())
     }
@@ -524,4 +527,9 @@ impl Lane {
         self.partitions.remove(log);
         self.link.give_back(log, outcome);
     }
+}
+
+/// The pause of a busy lane with so many partitions in its Fetch.
+fn linger(partitions: usize) -> Duration {
+    LINGER_PER_PARTITION.saturating_mul(partitions.try_into().unwrap_or(u32::MAX)).clamp(LINGER[0], LINGER[1])
 }

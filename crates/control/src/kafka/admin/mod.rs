@@ -103,6 +103,19 @@ impl Layout {
         }
         found
     }
+
+    /// The entry of each partition in a response, or its error.
+    fn take(self, key: ApiKey, mut answer: Struct) -> BTreeMap<TopicPartition, Result<Struct, CallError>> {
+        let (Self([topics, name, partitions, index]), mut found) = (self, Vec::new());
+        for topic in answer.structs_mut(topics) {
+            let name: Arc<str> = topic.str(name).into();
+            for entry in topic.structs_mut(partitions).map(std::mem::take) {
+                found.push(((name.clone(), entry.i32(index)), check(key, &entry).map(|()| entry)));
+            }
+        }
+        // That is faster than a search for each.
+        BTreeMap::from_iter(found)
+    }
 }
 
 /// Takes the groups and transactions of a rehearsal out of a list, so that no chain copies them or waits for them. The rehearsal itself

@@ -61,7 +61,7 @@ impl Admin<'_> {
             .with("MaxBytes", total_bytes)
             .with("IsolationLevel", i8::from(only_committed));
         let answer = self.send(ApiKey::FETCH, 0..=BY_NAME, request).await?;
-        Ok(FETCHED.read(&answer, |entry| check(ApiKey::FETCH, entry).map(|()| entry.clone())))
+        Ok(FETCHED.take(ApiKey::FETCH, answer))
     }
 
     /// Appends a batch to each log on all in-sync replicas, for which a leader may wait so long. Returns their base offsets.
