@@ -16,7 +16,7 @@ pub(crate) use parts::help;
 use crate::{
     command::{Priority, cargo},
     installed::Installation,
-    tidy,
+    instructions, tidy,
 };
 use parts::Part;
 use plan::Plan;
@@ -72,6 +72,9 @@ fn steps(selection: &Selection, report: &mut Report) -> Result<(), String> {
     let installation = selection.has(Part::Installation).then(|| Installation::begin(Priority::Idle));
     let installation = installation.transpose()?;
     step(report, "jobs", |report| jobs(plan, report))?;
+    if selection.has(Part::Counts) {
+        step(report, "counts", |_| instructions::check_published())?;
+    }
     installation.map_or(Ok(()), |installation| step(report, "installation", |_| installation.finish()))
 }
 

@@ -19,6 +19,11 @@ const TARGET: &str = "[[bench]]\nname = \"instructions\"\nharness = false\n";
 /// A case that grows by more fails a comparison.
 const TOLERATED_PERCENT: f64 = 2.0;
 
+/// The page whose table has the counts, and the set-ups of its columns.
+const PAGE: &str = "docs/reference/benchmarks.md";
+const TABLE_HEAD: &str = "| | first term | after a switch | production | two clusters |";
+const COLUMNS: [&str; 4] = ["first-term", "switched", "production", "two-clusters"];
+
 /// Each case with its instructions per request.
 type Counts = Vec<(String, u64)>;
 
@@ -36,11 +41,41 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
             args.join(" ")
         ));
     }
-    output(Command::new("valgrind").arg("--version")).map_err(|why| format!("{why}; install Valgrind"))?;
     let old = names.first().map(|name| commit(name)).transpose()?;
     let new = names.get(1).map_or_else(working_tree, |name| commit(name))?;
     let old = old.map(|old| count(&old, profile)).transpose()?.unwrap_or_default();
-    let (table, worse) = compare(&old, &count(&new, profile)?);
+    judge(&old, &count(&new, profile)?)
+}
+
+/// The part `counts` of the full run: compares the working tree with the manual.
+pub(crate) fn check_published() -> Result<(), String> {
+    if !cfg!(target_arch = "x86_64") {
+        return Err(format!("the counts in {PAGE} are those of x86-64"));
+    }
+    let page = fs::read_to_string(tidy::root().join(PAGE)).map_err(|e| format!("{PAGE}: {e}"))?;
+    let (old, new) = (published(&page), count(&working_tree()?, "release")?);
+    judge(&old, &new).map_err(|why| format!("{why}. Lower them, or correct the table in {PAGE}"))?;
+    match new.iter().find(|(name, _)| old.iter().all(|(known, _)| known != name)) {
+        Some((name, _)) => Err(format!("the table in {PAGE} lacks {name}")),
+        None => Ok(()),
+    }
+}
+
+fn published(page: &str) -> Counts {
+    let rows = page.lines().skip_while(|line| *line != TABLE_HEAD).take_while(|line| line.starts_with('|'));
+    let counts = rows.flat_map(|row| {
+        let mut cells = row.split('|').skip(1).map(str::trim);
+        let workload = cells.next().unwrap_or_default();
+        cells.zip(COLUMNS).filter_map(move |(cell, setup)| {
+            Some((format!("{workload}/{setup}"), cell.replace(',', "").parse().ok()?))
+        })
+    });
+    counts.collect()
+}
+
+/// Prints the table, and fails for a case that has grown too much.
+fn judge(old: &Counts, new: &Counts) -> Result<(), String> {
+    let (table, worse) = compare(old, new);
     print!("{table}");
     if worse.is_empty() {
         Ok(())
@@ -61,6 +96,7 @@ fn working_tree() -> Result<String, String> {
 }
 
 fn count(commit: &str, profile: &str) -> Result<Counts, String> {
+    output(Command::new("valgrind").arg("--version")).map_err(|why| format!("{why}; install Valgrind"))?;
     eprintln!("building {commit:.10}");
     let dir = tidy::root().join("target/instructions");
     let program = build(&export(commit, &dir)?, &dir, profile)?;
@@ -145,6 +181,14 @@ mod tests {
     fn a_count_of_zero_is_no_result() {
         let counts = ["events: Ir\ntotals: 1200\n", "totals: 0\n", ""].map(|text| per_request(text, "100"));
         assert_eq!(counts, [Some(12), None, None]);
+    }
+
+    #[test]
+    fn the_manual_has_a_count_for_each_workload_and_set_up() {
+        let counts = published(&fs::read_to_string(tidy::root().join(PAGE)).unwrap());
+        let names = Vec::from_iter(counts.iter().map(|(name, _)| &**name));
+        assert_eq!(names.len(), 4 * 3 + 1, "{names:?}");
+        assert_eq!((names[0], names[6]), ("small/first-term", "produce/two-clusters"));
     }
 
     #[test]

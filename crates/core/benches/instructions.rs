@@ -10,7 +10,7 @@ mod bodies;
 mod harness;
 
 use bytes::{Bytes, BytesMut};
-use harness::{Rig, cluster, topic};
+use harness::{Rig, Sent, cluster, topic};
 use pointsman_core::{
     config::Config,
     log::{ClusterId, Clusters, Logs},
@@ -48,11 +48,13 @@ virtual_clusters:
 
 /// Those of `cargo xtask bench`.
 const WORKLOADS: [(&str, Workload); 4] = [
-    ("small", Workload { api: PRODUCE, partitions: 1, bytes: 170 }),
-    ("produce", Workload { api: PRODUCE, partitions: 16, bytes: BATCH }),
-    ("fetch-small", Workload { api: FETCH, partitions: 1, bytes: 64 << 10 }),
-    ("fetch", Workload { api: FETCH, partitions: 4, bytes: 1 << 20 }),
+    ("small", Workload { api: PRODUCE, topics: &["orders"], partitions: 1, bytes: 170 }),
+    ("produce", Workload { api: PRODUCE, topics: &["orders"], partitions: 16, bytes: BATCH }),
+    ("fetch-small", Workload { api: FETCH, topics: &["orders"], partitions: 1, bytes: 64 << 10 }),
+    ("fetch", Workload { api: FETCH, topics: &["orders"], partitions: 4, bytes: 1 << 20 }),
 ];
+/// `produce`, with half of the partitions on each of [`two_clusters`].
+const SPLIT: Workload = Workload { api: PRODUCE, topics: &["orders", "bills"], partitions: 8, bytes: BATCH };
 const SETUPS: [(&str, Setup); 3] =
     [("first-term", first_term), ("switched", switched), ("production", production)];
 
@@ -61,6 +63,8 @@ type Setup = fn() -> Rig;
 #[derive(Clone, Copy)]
 struct Workload {
     api: (i16, i16),
+    topics: &'static [&'static str],
+    /// Of each topic.
     partitions: i32,
     /// Of each partition.
     bytes: usize,
@@ -68,17 +72,17 @@ struct Workload {
 
 fn main() -> std::io::Result<()> {
     let (mut out, chosen) = (std::io::stdout(), std::env::args().skip(1).find(|arg| !arg.starts_with('-')));
-    for (workload_name, workload) in WORKLOADS {
-        for (setup_name, setup) in SETUPS {
-            let name = format!("{workload_name}/{setup_name}");
-            match &chosen {
-                None => writeln!(out, "{name}")?,
-                Some(chosen) if *chosen == name => {
-                    workload.run(setup());
-                    writeln!(out, "{REQUESTS}")?;
-                }
-                Some(_) => {}
+    let cases = WORKLOADS.into_iter().flat_map(|workload| SETUPS.map(|setup| (workload, setup)));
+    let split = (("produce", SPLIT), ("two-clusters", two_clusters as Setup));
+    for ((workload_name, workload), (setup_name, setup)) in cases.chain([split]) {
+        let name = format!("{workload_name}/{setup_name}");
+        match &chosen {
+            None => writeln!(out, "{name}")?,
+            Some(chosen) if *chosen == name => {
+                workload.run(setup());
+                writeln!(out, "{REQUESTS}")?;
             }
+            Some(_) => {}
         }
     }
     Ok(())
@@ -135,56 +139,72 @@ fn production() -> Rig {
     rig
 }
 
+/// A mesh on one port.
+fn two_clusters() -> Rig {
+    let with = |name, topic_name, id| cluster(name, Some(vec![topic(topic_name, id, &[1; PARTITIONS], 3)]));
+    let routes = [("bills", 1), ("*", 0)].map(|(name, at)| (name.parse().expect("valid"), ChainIndex(at)));
+    Rig::mesh(&[with("primary", "orders", 0xa1), with("other", "bills", 0xb1)], Routes::new(routes), 1)
+}
+
 impl Workload {
     fn run(self, mut rig: Rig) {
-        let (request, response) = self.frames(&mut rig);
+        let (request, responses) = self.frames(&mut rig);
         rig.wait(SETTLED);
-        let mut out = Output::default();
+        let (mut out, mut is_streamed) = (Output::default(), false);
         for number in 0..WARM_UP + REQUESTS {
             let step =
                 |work: &mut dyn FnMut()| if number < WARM_UP { work() } else { counted_by_callgrind(work) };
             // A frame is a part of a socket's buffer, which the session neither allocates nor frees.
-            let mut buffer = BytesMut::with_capacity(request.len() + response.len());
+            let mut buffer = BytesMut::with_capacity(request.len() + responses.concat().len());
             buffer.extend_from_slice(&request);
             let mut frame = buffer.split();
             step(&mut || rig.session.request(std::mem::take(&mut frame), rig.now, &mut out));
-            let sent = out.sends.pop().expect("the request is forwarded");
-            buffer.extend_from_slice(&response);
-            buffer[4..8].copy_from_slice(&sent.frame[8..12]);
-            step(&mut || respond(&mut rig, sent.to, buffer.split(), &mut out));
+            assert_eq!(out.sends.len(), responses.len(), "the request is forwarded");
+            for response in &responses {
+                let sent = out.sends.remove(0);
+                buffer.extend_from_slice(response);
+                buffer[4..8].copy_from_slice(&sent.frame[8..12]);
+                step(&mut || is_streamed = respond(&mut rig, sent.to, buffer.split(), &mut out));
+            }
+            assert!(is_streamed || !out.replies.is_empty(), "the response is held");
             assert!(out.sends.is_empty() && out.close.is_none(), "{:?}", out.close);
             out.replies.clear();
         }
     }
 
-    /// A request and its response, after they have passed once without an error.
-    fn frames(self, rig: &mut Rig) -> (Vec<u8>, Vec<u8>) {
+    /// A request and the response of each broker, after they have passed once without an error.
+    fn frames(self, rig: &mut Rig) -> (Vec<u8>, Vec<Vec<u8>>) {
         let ((key, version), request) = (self.api, self.request(rig));
         rig.ask(key, version, &request);
-        let sent = rig.sent_one();
-        let mut response = bodies::good(&sent);
+        let responses = Vec::from_iter(rig.sent().iter().map(|sent| self.answer(rig, sent)));
+        let codes = Vec::from_iter(bodies::errors(key, &rig.reply()).into_iter().map(|(.., code)| code));
+        assert_eq!(codes, Vec::from_iter((0..self.partitions).map(|_| 0)).repeat(self.topics.len()));
+        (value::encode_request(key, version, 1, Some("client"), &request).expect("encodes"), responses)
+    }
+
+    /// Answers as a broker, and returns that frame.
+    fn answer(self, rig: &mut Rig, sent: &Sent) -> Vec<u8> {
+        let mut response = bodies::good(sent);
         let batches = (7..).take(self.bytes / BATCH).map(|offset| padded(&record_batch(offset, 3), BATCH));
         let records = Bytes::from(Vec::from_iter(batches).concat());
         for partition in response.structs_mut("Responses").flat_map(|topic| topic.structs_mut("Partitions")) {
             partition.set("Records", records.clone());
             partition.set("HighWatermark", 1000);
         }
-        rig.answer(&sent, &response);
-        let codes = Vec::from_iter(bodies::errors(key, &rig.reply()).into_iter().map(|(.., code)| code));
-        assert_eq!(codes, Vec::from_iter((0..self.partitions).map(|_| 0)));
-        let request = value::encode_request(key, version, 1, Some("client"), &request).expect("encodes");
-        (request, value::encode_response(key, version, 1, &response).expect("encodes"))
+        rig.answer(sent, &response);
+        value::encode_response(self.api.0, self.api.1, 1, &response).expect("encodes")
     }
 
     fn request(self, rig: &Rig) -> Struct {
         let (partitions, producer) = (Vec::from_iter(0..self.partitions), Some((7, 0, 3)));
-        let (mut body, topics, name) = match self.api {
-            PRODUCE => (bodies::produce(&[("orders", &partitions)], -1, producer), "TopicData", "Name"),
-            _ => (bodies::fetch(&[("orders", &partitions)]), "Topics", "Topic"),
+        let places = Vec::from_iter(self.topics.iter().map(|topic| (*topic, &partitions[..])));
+        let (mut body, topics, field) = match self.api {
+            PRODUCE => (bodies::produce(&places, -1, producer), "TopicData", "Name"),
+            _ => (bodies::fetch(&places), "Topics", "Topic"),
         };
-        for topic in body.structs_mut(topics) {
-            topic.remove(name);
-            topic.set("TopicId", *rig.virtual_id("orders").as_bytes());
+        for (topic, name) in body.structs_mut(topics).zip(self.topics) {
+            topic.remove(field);
+            topic.set("TopicId", *rig.virtual_id(name).as_bytes());
             for partition in topic.structs_mut("PartitionData") {
                 partition.set("Records", padded(&bodies::batch(producer), self.bytes));
             }
@@ -193,18 +213,18 @@ impl Workload {
     }
 }
 
-/// Passes a response whole or as a stream, as the session asks.
-fn respond(rig: &mut Rig, peer: Peer, mut frame: BytesMut, out: &mut Output) {
+/// Passes a response whole or as a stream, as the session asks. Returns whether it was a stream.
+fn respond(rig: &mut Rig, peer: Peer, mut frame: BytesMut, out: &mut Output) -> bool {
     if !matches!(rig.session.intake(peer, frame.len() - 4), Intake::Stream) {
         rig.session.response(peer, frame, rig.now, out);
-        assert!(!out.replies.is_empty(), "the response is held");
-        return;
+        return false;
     }
     let mut stream = rig.session.begin_stream(peer, &mut frame).expect("begins");
     stream.advance(&mut frame[stream.body_at..]).expect("passes");
     assert!(stream.is_done());
     rig.session.count_stream(&stream, rig.now);
     rig.session.end_stream(peer, rig.now, out);
+    true
 }
 
 fn padded(batch: &[u8], size: usize) -> Bytes {

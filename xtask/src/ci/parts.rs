@@ -12,12 +12,13 @@ pub(super) enum Part {
     Clients,
     Console,
     Bench,
+    Counts,
     System,
     Installation,
 }
 
 /// Each with its name and its help.
-pub(super) const PARTS: [(Part, &str, &str); 10] = [
+pub(super) const PARTS: [(Part, &str, &str); 11] = [
     (Part::Gate, "gate", "What `cargo xtask ci` runs"),
     (Part::Lints, "lints", "Clippy with other features, rustdoc, doc tests"),
     (Part::Models, "models", "Models and searches that compute for long"),
@@ -26,6 +27,7 @@ pub(super) const PARTS: [(Part, &str, &str); 10] = [
     (Part::Clients, "clients", "The client matrix, conformance, and client libraries on the sandbox"),
     (Part::Console, "console", "The console's routes and pages in a browser, and the manual's site"),
     (Part::Bench, "bench", "Short forms of the benchmarks, and the cost of the console"),
+    (Part::Counts, "counts", "The instructions of a request, against the table in the manual"),
     (
         Part::System,
         "system",
@@ -75,7 +77,7 @@ impl Part {
     }
 
     pub(super) fn has_tests(self) -> bool {
-        !matches!(self, Self::Lints | Self::Installation)
+        !matches!(self, Self::Lints | Self::Counts | Self::Installation)
     }
 }
 
