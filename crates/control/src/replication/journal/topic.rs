@@ -113,7 +113,8 @@ impl Partition {
         let requests = Vec::from_iter(batches.map(|batch| vec![(self.log.clone(), batch)]));
         let node = self.take_leader().await?;
         let (side, connection) = self.brokers.connection(node).await?;
-        let _writing = self.link.begin_write().await;
+        // No switch has to wait for data: they count only with a seal, or are enclosed in it.
+        let _writing = (self.log.1 == INDEX).then_some(self.link.begin_write().await);
         let answers = side.ask(connection.produce_all(&requests, ACKS_MS)).await?;
         let offsets = answers.into_iter().map(|answer| side.part(answer.into_values().next()));
         let offsets = offsets.collect::<Result<_, _>>()?;

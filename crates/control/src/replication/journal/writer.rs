@@ -37,6 +37,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(3);
 const ENCLOSED_BYTES: usize = 8 << 10;
 /// The shortest round of an asynchronous journal.
 const LINGER: Duration = Duration::from_millis(5);
+/// All records of a write share one deadline. So it has several only if the last large one has taken less than this.
+const QUICK_WRITE: Duration = Duration::from_secs(1);
 /// The first pause while markers are missing.
 const MARKER_PAUSE: Duration = Duration::from_millis(1);
 
@@ -52,6 +54,8 @@ struct Writer {
     /// Read, and not yet written: the values of full records, and the parts of the next one.
     records: Vec<Vec<u8>>,
     parts: Parts,
+    /// The most records of the next write.
+    window: usize,
     /// The last seal that it knows. Another one makes `trim` void.
     sealed: Option<i64>,
     trim: Option<Trim>,
@@ -92,6 +96,7 @@ impl Writer {
             rejoining: BTreeMap::new(),
             unread: BTreeMap::new(),
             records: Vec::new(),
+            window: 1,
             enclosed_at: None,
             data_due: link.now(),
             source: Source::new(&link),
@@ -361,7 +366,7 @@ impl Writer {
             if self.parts.bytes() + batches.len() > JOURNAL_RECORD_BYTES {
                 self.close_record();
             }
-            if self.records.len() >= JOURNAL_WINDOW {
+            if self.records.len() >= self.window {
                 self.flush(draft).await?;
             }
             self.parts.0.push((log.clone(), batches));
@@ -386,7 +391,11 @@ impl Writer {
             )));
         }
         let sizes = Vec::from_iter(self.records.iter().map(Vec::len));
+        let begun = self.link.now();
         let offsets = self.data.append_all(std::mem::take(&mut self.records)).await?;
+        if sizes.iter().sum::<usize>() > JOURNAL_RECORD_BYTES / 2 {
+            self.window = if self.link.now() < begun + QUICK_WRITE { JOURNAL_WINDOW } else { 1 };
+        }
         offsets.into_iter().zip(sizes).try_for_each(|(offset, size)| note_data(draft, offset, size))
     }
 
