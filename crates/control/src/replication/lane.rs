@@ -37,7 +37,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::sleep};
+use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::timeout};
 
 /// Time between two checks of all idle partitions, unless a topology changes. A synchronous lane also checks each one as soon as the
 /// outcome can differ.
@@ -208,7 +208,10 @@ impl Lane {
         if !behind.is_empty() {
             self.divide(behind);
         } else if self.lingers(bytes) {
-            sleep(linger(self.partitions.len())).await;
+            // At a switch, clients wait for the copy.
+            let mut views = self.link.around.view.clone();
+            let is_fenced = async { views.wait_for(|view| view.is_fenced).await.is_ok() };
+            let _ = timeout(linger(self.partitions.len()), is_fenced).await;
         }
         Ok(())
     }
