@@ -146,7 +146,6 @@ impl Deliverer {
     /// Reads the late records, and compares them with all that the active cluster has got since.
     async fn prepare(&mut self, log: &TopicPartition, order: Order) -> Result<Delivery, Fault> {
         let Order { place, tail, is_table, .. } = order;
-        let (mut searched, premises) = self.take_search(log, &order);
         let ids = self.link.around.producers.as_ref().map(|producers| producers.ids).unwrap_or_default();
         let mut records: Box<dyn Owed> = match tail {
             Some(tail) => {
@@ -186,9 +185,6 @@ impl Deliverer {
             }
         }
         let has_read_all = records.end() >= place.number(place.end);
-        // The last pass has nobody to remember keys for.
-        searched.limit_keys(if has_read_all { 0 } else { self.room_for_keys() });
-        records.compare_skipped(&searched);
         if records.needs_look_ahead() {
             let holder =
                 if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
@@ -210,10 +206,19 @@ impl Deliverer {
                 && Rule::Kept.holds()
         });
         let compared = records.compared_from(spans.open().first).min(kept.map_or(OPEN, |kept| kept.first));
+        // As late as possible, because an election can remove what was searched.
+        let (mut searched, premises) = self.take_search(log, &order);
+        // The last pass has nobody to remember keys for.
+        searched.limit_keys(if has_read_all { 0 } else { self.room_for_keys() });
+        records.compare_skipped(&searched);
         let batches = term.map(|term| taken.seal(term)).unwrap_or_default();
         let mut delivery =
             Delivery { log: log.clone(), compared, records, start, order, searched, premises, batches, read };
         self.compare(&mut delivery).await?;
+        if has_read_all {
+            // It may wait for a hold, while other partitions take its room.
+            delivery.searched = Searched::default();
+        }
         let (is_last, whole) =
             (delivery.records.end() >= place.number(place.end), spans.places(place.cluster));
         // Only one pass that has read all of the tail knows that it has no hole.
