@@ -117,7 +117,7 @@ pub const REPLAY_WINDOW: usize = 64;
 pub const JOURNAL_BYTES: u64 = 4 << 30;
 /// Bytes of batches in one record of its data, unless one fetch of a partition has more. Hosted clusters take 8 MiB.
 pub const JOURNAL_RECORD_BYTES: usize = 4 * COPY_PARTITION_BYTES;
-/// Such records that are written in one round trip: 16 MiB, which at 50 ms allows 335 MB/s.
+/// Such records that are written in one round trip: 16 MiB. At 50 ms that bounds the data to 335 MB/s.
 pub const JOURNAL_WINDOW: usize = 4;
 /// Transactions that a journal describes at a time. With more the standby is no longer in sync.
 pub const JOURNAL_TRANSACTIONS: usize = 10_000;
