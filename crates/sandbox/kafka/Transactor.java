@@ -19,6 +19,8 @@ import org.apache.kafka.common.serialization.StringSerializer;
  */
 final class Transactor {
     private static final int COMMIT_TRIES = 5;
+    /** So long after a transaction, the library can send a commit before its records (docs/reference/clients.md). */
+    private static final Duration SENDER_AWAKE = Duration.ofMillis(50);
 
     private final Properties settings;
     private final String client;
@@ -35,14 +37,19 @@ final class Transactor {
 
     void run(long everyNs, CountDownLatch stop) throws InterruptedException {
         long next = System.nanoTime();
+        long ended = next;
         long attempt = 0;
         for (long n = 0; !stop.await(Math.max(0, next - System.nanoTime()), TimeUnit.NANOSECONDS); ) {
             next += everyNs;
-            if (producer == null && !begin()) {
-                continue;
+            if (producer == null) {
+                if (!begin()) {
+                    continue;
+                }
+                ended = System.nanoTime();
             }
             attempt++;
-            String end = once(n + "-" + attempt);
+            String end = once(n + "-" + attempt, System.nanoTime() - ended < SENDER_AWAKE.toNanos());
+            ended = System.nanoTime();
             Lines.print(Lines.event("txn").put("n", n).put("a", attempt).put("end", end));
             if (!end.equals("aborted")) {
                 n++;
@@ -70,13 +77,16 @@ final class Transactor {
         producer = null;
     }
 
-    /** What became of it: committed, aborted, or unknown. */
-    private String once(String name) {
+    /** What became of it: committed, aborted, or unknown. Without a flush, the commit is queued behind the records. */
+    private String once(String name, boolean flushes) {
         boolean asked = false;
         try {
             producer.beginTransaction();
             for (int p = 0; p < partitions; p++) {
                 producer.send(new ProducerRecord<>(topic, p, null, client + "-" + name + "-" + p));
+            }
+            if (flushes) {
+                producer.flush();
             }
             asked = true;
             commit();

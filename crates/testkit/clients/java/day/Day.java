@@ -171,11 +171,12 @@ public final class Day {
                 pace();
                 producer.send(record(n * TRANSACTION_RECORDS + i));
             }
+            // Otherwise the library can send the commit before the records (docs/reference/clients.md).
+            producer.flush();
             if ((n + 1) % ABORT_EVERY != 0) {
                 producer.commitTransaction();
                 return "committed";
             }
-            producer.flush();
         } catch (TimeoutException e) {
             // A commit that has timed out must not be aborted.
             throw e;

@@ -281,6 +281,7 @@ public final class Jobs {
             }
             producer.send(record.apply(n), (at, e) -> failure.compareAndSet(null, e));
             if (perTransaction > 0 && ((n + 1) % perTransaction == 0 || n + 1 == records)) {
+                producer.flush();
                 producer.commitTransaction();
             }
         }
