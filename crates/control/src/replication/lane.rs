@@ -18,6 +18,7 @@ use super::{
     table::free_later,
 };
 use crate::kafka::{Brokers, CallError};
+use copying::Polled;
 use fetcher::Fetcher;
 use pointsman_core::{
     Now, TopicPartition,
@@ -69,6 +70,8 @@ struct Lane {
     busy: Fetcher,
     /// Only a synchronous lane uses it.
     quiet: Fetcher,
+    /// When its Fetch began.
+    quiet_since: Now,
     target: Brokers,
     origins: origins::Writer,
     partitions: BTreeMap<TopicPartition, Copying>,
@@ -81,6 +84,7 @@ struct Lane {
     idle_due: Now,
     /// In a synchronous lane: those of their last check.
     idle_grounds: Option<Grounds>,
+    idle_polled: Polled,
     /// [`Marks::losses`](pointsman_core::log::synchronous::Marks::losses) when their marks were last looked at.
     lost_marks: u64,
     /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
@@ -117,6 +121,7 @@ impl Lanes {
             source: holder.clone(),
             busy: Fetcher::new(holder, nodes[0], WAIT_MS),
             quiet: Fetcher::new(holder, nodes[0], QUIET_WAIT_MS),
+            quiet_since: Now::ZERO,
             target: Brokers::new(&link.target),
             origins: origins::Writer::default(),
             partitions: BTreeMap::new(),
@@ -125,6 +130,7 @@ impl Lanes {
             idle_compared: 0,
             idle_due: Now::ZERO,
             idle_grounds: None,
+            idle_polled: Polled::default(),
             lost_marks: 0,
             checked: Default::default(),
             published: Default::default(),
@@ -368,13 +374,15 @@ impl Lane {
         };
         self.partitions.retain(stays);
         if self.kind.is_synchronous {
-            let mut count = 0;
+            let polled = Polled::of(link, &view, self.idle.keys());
+            let (changed, mut count) = (polled.changes(&self.idle_polled), 0);
+            self.idle_polled = polled;
             self.idle.retain(|log, of| {
-                if !checks_idle && of.is_as_checked(link, &view, log) {
+                if !checks_idle && of.is_checked && !changed.contains(log) && (view.wants)(&log.0) {
                     return true;
                 }
                 count += 1;
-                of.note_check(link, &view, log);
+                of.note_check(link, log);
                 stays(log, of)
             });
             if count > 0 {

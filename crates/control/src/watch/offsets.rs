@@ -3,6 +3,7 @@
 //!
 //! It has its own connections, and does not affect the health of brokers. Each broker has one request in flight at
 //! most. If a broker leads many partitions, each poll covers the next [`OFFSETS_POLL`] of them, and as many of the lively ones.
+//! On a large cluster with replication, a poll that nobody waits for covers at most half of them.
 
 mod final_ends;
 mod policies;
@@ -23,7 +24,7 @@ use pointsman_core::{
         topology::{NodeId, Topology, TopologyCell},
     },
     config::Address,
-    limits::{OFFSETS_INTERVAL, OFFSETS_POLL},
+    limits::{MANY_PARTITIONS, OFFSETS_INTERVAL, OFFSETS_POLL},
 };
 use pointsman_socket::Dialer;
 use std::{
@@ -39,6 +40,8 @@ use tokio::{
 
 /// Number of first offsets in a poll. They change slowly.
 const STARTS_POLL: usize = OFFSETS_POLL / 10;
+/// Polls that a sweep of a large cluster takes at least. Readiness has to notice a direct write to a standby within 4 s.
+const LARGE_SWEEP: usize = 2;
 /// The ends of no earlier round count for a switch.
 const STEADY_ROUNDS: usize = 16;
 
@@ -69,19 +72,7 @@ impl Poller {
         let (wanted, asked) = watch::channel(0);
         let (answered, done) = watch::channel(0);
         let (finals, asked_finals) = mpsc::unbounded_channel();
-        let task = Task {
-            topology,
-            ends,
-            clock,
-            dialer,
-            revision: 0,
-            tracks_all: false,
-            brokers: BTreeMap::new(),
-            kept: HashMap::new(),
-            full_round: None,
-            steady_rounds: VecDeque::new(),
-            policies: policies::Policies::default(),
-        };
+        let task = Task::new(topology, ends, clock, dialer);
         tasks.spawn(task.run(asked, answered, asked_finals, report));
         Self { asker: Asker::new(wanted, done, finals), tasks }
     }
@@ -99,6 +90,8 @@ struct Task {
     /// Revision of the topology that `brokers` belongs to.
     revision: u64,
     tracks_all: bool,
+    /// So many polls share the partitions of a broker while nobody waits for them.
+    least_sweep: usize,
     brokers: BTreeMap<NodeId, Broker>,
     kept: HashMap<NodeId, (Address, Connection)>,
     /// When the last round began and ended, if it has read the ends of all logs.
@@ -147,8 +140,9 @@ struct Answer {
 }
 
 impl Broker {
-    fn next_question(&mut self, lively: &BTreeSet<Arc<str>>) -> Question {
-        let ends = turn(&mut self.next_end, self.logs.len(), OFFSETS_POLL);
+    fn next_question(&mut self, least_sweep: usize, lively: &BTreeSet<Arc<str>>) -> Question {
+        let many = self.logs.len().div_ceil(least_sweep).min(OFFSETS_POLL);
+        let ends = turn(&mut self.next_end, self.logs.len(), many);
         let starts = turn(&mut self.next_start, self.logs.len(), STARTS_POLL);
         let left_out = [&self.logs[..ends.start], &self.logs[ends.end..]];
         let topics = left_out.into_iter().flat_map(|logs| logs.chunk_by(|a, b| a.0 == b.0));
@@ -171,6 +165,23 @@ impl Answer {
 }
 
 impl Task {
+    fn new(topology: Arc<TopologyCell>, ends: Arc<LogEndOffsets>, clock: Clock, dialer: Dialer) -> Self {
+        Self {
+            topology,
+            ends,
+            clock,
+            dialer,
+            revision: 0,
+            tracks_all: false,
+            least_sweep: 1,
+            brokers: BTreeMap::new(),
+            kept: HashMap::new(),
+            full_round: None,
+            steady_rounds: VecDeque::new(),
+            policies: policies::Policies::default(),
+        }
+    }
+
     async fn run(
         mut self,
         mut asked: watch::Receiver<u64>,
@@ -180,10 +191,11 @@ impl Task {
     ) {
         loop {
             let (number, begun) = (*asked.borrow_and_update(), Instant::now());
+            let is_requested = number > *answered.borrow();
             self.refresh();
             let mut next = tokio::select! {
                 () = async {
-                    report(self.round().await);
+                    report(self.round(is_requested).await);
                     answered.send_replace(number);
                     self.poll_policies().await;
                 } => Some(begun + OFFSETS_INTERVAL),
@@ -240,8 +252,10 @@ impl Task {
             self.brokers.insert(*node, Broker { address, logs, next_end, next_start, next_lively: 0 });
         }
         let brokers = &self.brokers;
-        let most = brokers.values().map(|broker| broker.logs.len()).max();
-        self.ends.set_sweep(most.unwrap_or(0).div_ceil(OFFSETS_POLL));
+        let counts = || brokers.values().map(|broker| broker.logs.len());
+        let is_large = self.tracks_all && counts().sum::<usize>() > MANY_PARTITIONS;
+        self.least_sweep = if is_large { LARGE_SWEEP } else { 1 };
+        self.ends.set_sweep(counts().max().unwrap_or(0).div_ceil(OFFSETS_POLL).max(self.least_sweep));
         self.kept.retain(|node, (address, _)| brokers.get(node).is_some_and(|b| b.address == *address));
         if !topology.topics.is_empty() {
             self.ends.retain(|topic| topology.topics.contains_key(topic));
@@ -249,7 +263,10 @@ impl Task {
     }
 
     /// Asks every broker once. A broker that does not answer delays the others only until the deadline.
-    async fn round(&mut self) -> LeaderCheck {
+    async fn round(&mut self, is_requested: bool) -> LeaderCheck {
+        // After a change or a failure, users of `polled` expect new ends of all partitions.
+        let is_awaited = self.ends.take_awaited() || is_requested || self.steady_rounds.is_empty();
+        let least_sweep = if is_awaited { 1 } else { self.least_sweep };
         let mut led = LeaderCheck::default();
         let (begun, mut complete) = (self.clock.now(), !self.brokers.is_empty());
         self.full_round = None;
@@ -257,7 +274,8 @@ impl Task {
         let (reads, lively) = (self.ends.reads(), self.ends.take_lively());
         let mut asked = JoinSet::new();
         for (node, broker) in &mut self.brokers {
-            let (node, address, question) = (*node, broker.address.clone(), broker.next_question(&lively));
+            let (node, address) = (*node, broker.address.clone());
+            let question = broker.next_question(least_sweep, &lively);
             let kept = self.kept.remove(&node).map(|(_, connection)| connection);
             let dialer = self.dialer.clone();
             asked.spawn(async move {
@@ -320,7 +338,7 @@ fn led(topology: &Topology, ends: &LogEndOffsets) -> BTreeMap<NodeId, Vec<TopicP
 
 /// The next `many` of `all` partitions. After the last one it starts again.
 fn turn(next: &mut usize, all: usize, many: usize) -> Range<usize> {
-    let from = if *next < all { *next } else { 0 };
+    let from = if *next < all && many < all { *next } else { 0 };
     let until = all.min(from + many);
     // Otherwise the poll after a new partition would cover only that one.
     *next = if until < all { until } else { 0 };
@@ -365,9 +383,36 @@ mod tests {
         ends.note_batch(Some((&written, 0)), 1);
         ends.note_lively(&behind);
 
-        let further = [(); 3].map(|()| broker.next_question(&ends.take_lively()).lively);
+        let further = [(); 3].map(|()| broker.next_question(1, &ends.take_lively()).lively);
 
         assert_eq!(further, [vec![(written.clone(), 0), (behind, 0)], vec![], vec![(written, 0)]]);
+    }
+
+    #[tokio::test]
+    async fn a_poll_of_a_large_cluster_covers_all_partitions_only_if_somebody_may_wait_for_it() {
+        const HALF: usize = MANY_PARTITIONS;
+        let cluster = Cluster::start(ClusterSpec::new("east", 1)).await.expect("a sandbox");
+        cluster.create_topic("orders", 2 * HALF, 1, &[]).expect("a topic");
+        let address = cluster.addresses()[0].to_string().parse().expect("an address");
+        let mut task = Task::new(Arc::default(), Arc::default(), Clock::start(), Dialer::default());
+        let mut connection =
+            Connection::open(&task.dialer, &address, OFFSETS_INTERVAL).await.expect("a broker");
+        let observation = Admin::Broker(&mut connection).observe(None).await.expect("metadata");
+        task.topology.merge(&observation, Now::ZERO);
+        let mut asked = Vec::new();
+
+        // Twice without replication; after that change; twice at rest; for a lane; at rest; on request.
+        for round in [0, 0, 1, 2, 3, 4, 5, 6] {
+            match round {
+                1 => task.ends.track_all(),
+                4 => task.ends.note_awaited(),
+                _ => {}
+            }
+            task.refresh();
+            asked.push(task.round(round == 6).await.asked / HALF);
+        }
+
+        assert_eq!(asked, [2, 2, 2, 1, 1, 2, 1, 2]);
     }
 
     #[tokio::test]

@@ -36,6 +36,8 @@ struct Known {
     growth: Notes,
     /// See [`LogEndOffsets::note_lively`].
     lively: BTreeSet<Arc<str>>,
+    /// See [`LogEndOffsets::note_awaited`].
+    is_awaited: bool,
 }
 
 impl Known {
@@ -139,6 +141,16 @@ impl LogEndOffsets {
         lively
     }
 
+    /// Only the next poll can show that a quiet partition has new records to copy.
+    pub fn note_awaited(&self) {
+        self.known().is_awaited = true;
+    }
+
+    /// Whether that was noted since the last call.
+    pub fn take_awaited(&self) -> bool {
+        std::mem::take(&mut self.known().is_awaited)
+    }
+
     /// What this instance has noted; `None`: it has not polled since the notes began, or they are incomplete.
     pub fn growth(&self, now: Now) -> Option<Growth> {
         self.known().growth.growth(now)
@@ -239,6 +251,13 @@ impl LogEndOffsets {
     /// All first offsets as of now.
     pub fn starts(&self) -> LogOffsets {
         self.known().starts.clone()
+    }
+
+    /// The first offsets of these topics.
+    pub fn starts_of<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>) -> LogOffsets {
+        let (known, mut starts) = (self.known(), LogOffsets::default());
+        topics.for_each(|topic| starts.set_all(topic, known.starts.of(topic)));
+        starts
     }
 
     /// All end offsets as of now, bounded by [`limits::SWITCH_POINT`].

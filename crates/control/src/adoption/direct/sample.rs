@@ -12,7 +12,7 @@ use crate::{
 use pointsman_core::{
     TopicPartition,
     access::reserved,
-    cluster::{forwarded::Fingerprint, topology::is_cluster_local},
+    cluster::{LogEndOffsets, forwarded::Fingerprint, topology::is_cluster_local},
     limits::{DIRECT_BYTES, DIRECT_ROUND, DIRECT_SUSPECTS, DIRECT_WINDOW, FORWARDED_KEPT},
     log::{Stamp, copy::Fetched},
     producers::producer_ids::ProducerIds,
@@ -35,6 +35,8 @@ pub(super) struct Sampler {
 struct Broker {
     connection: Option<Connection>,
     ends: BTreeMap<TopicPartition, i64>,
+    /// [`LogEndOffsets::reads`] at that time.
+    reads: i64,
     /// Those that had grown since the round before.
     growing: BTreeSet<TopicPartition>,
     /// For partitions that grow too fast to read: each producer with its epoch and sequence.
@@ -137,8 +139,10 @@ impl Broker {
         sample: &mut Sample,
     ) -> Result<(), CallError> {
         let (before, producers) = (take(&mut self.ends), take(&mut self.producers));
+        let (quiet, asked) = self.sort_out_quiet(led, &before, &scope.side.cluster.ends);
+        let found = admin.poll(&asked, END).await?.found;
         self.ends =
-            admin.poll(led, END).await?.found.into_iter().map(|(at, end)| (led[at].clone(), end)).collect();
+            quiet.into_iter().chain(found.into_iter().map(|(at, end)| (asked[at].clone(), end))).collect();
         let grown = Vec::from_iter(before.into_iter().filter(|(log, end)| self.ends.get(log) > Some(end)));
         let growing =
             std::mem::replace(&mut self.growing, grown.iter().map(|(log, _)| log.clone()).collect());
@@ -164,6 +168,25 @@ impl Broker {
             );
         }
         Ok(())
+    }
+
+    /// Among many partitions: those with their ends that a later poll has found unchanged, and the others.
+    fn sort_out_quiet(
+        &mut self,
+        led: &[TopicPartition],
+        before: &BTreeMap<TopicPartition, i64>,
+        polled: &LogEndOffsets,
+    ) -> (Vec<(TopicPartition, i64)>, Vec<TopicPartition>) {
+        let reads = std::mem::replace(&mut self.reads, polled.reads());
+        let (mut quiet, mut others) = (Vec::new(), Vec::new());
+        for log in led {
+            let is_unchanged = |end: &&i64| polled.end_after(&log.0, log.1, reads) == Some(**end);
+            match before.get(log).filter(|_| led.len() > DIRECT_WINDOW).filter(is_unchanged) {
+                Some(end) => quiet.push((log.clone(), *end)),
+                None => others.push(log.clone()),
+            }
+        }
+        (quiet, others)
     }
 
     async fn groups(
@@ -239,4 +262,26 @@ fn suspects(
 /// `None`: only Pointsman uses such an id.
 fn of_producer(id: i64) -> Option<[Fingerprint; 3]> {
     ProducerIds::is_real(id).then(|| [Fingerprint::of_producer(id); 3])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn among_many_partitions_only_those_are_asked_that_no_later_poll_has_found_unchanged() {
+        let (topic, polled, mut broker) =
+            (Arc::<str>::from("orders"), LogEndOffsets::default(), Broker::default());
+        let led = Vec::from_iter((0..).take(DIRECT_WINDOW + 1).map(|index| (topic.clone(), index)));
+        let before = BTreeMap::from_iter(led.iter().skip(1).map(|log| (log.clone(), 5)));
+        polled.take_ends(led.iter().map(|(topic, index)| (topic, *index, 5)));
+        broker.sort_out_quiet(&led, &before, &polled);
+        // Partition 0 is new, 1 has grown, and the poll has missed 2.
+        let later = led.iter().filter(|(_, index)| *index != 2);
+        polled.take_ends(later.map(|(topic, index)| (topic, *index, 5 + i64::from(*index == 1))));
+
+        let (quiet, asked) = broker.sort_out_quiet(&led, &before, &polled);
+
+        assert_eq!((quiet.len(), &*asked), (led.len() - 3, &led[..3]));
+    }
 }

@@ -125,12 +125,25 @@ impl Side {
         &'a self,
         request: impl Future<Output = Result<T, CallError>> + Send + 'a,
     ) -> impl Future<Output = Result<T, Fault>> + Send + 'a {
-        self.ask_boxed(Box::pin(request))
+        self.ask_within(COPY_REQUEST, request)
+    }
+
+    /// The same for a request that the broker may hold for longer.
+    pub(crate) fn ask_within<'a, T: 'a>(
+        &'a self,
+        deadline: Duration,
+        request: impl Future<Output = Result<T, CallError>> + Send + 'a,
+    ) -> impl Future<Output = Result<T, Fault>> + Send + 'a {
+        self.ask_boxed(deadline, Box::pin(request))
     }
 
     /// Compiled once for each type of answer, and not for each request.
-    async fn ask_boxed<T>(&self, request: Boxed<'_, Result<T, CallError>>) -> Result<T, Fault> {
-        let answer = timeout(COPY_REQUEST, request).await;
+    async fn ask_boxed<T>(
+        &self,
+        deadline: Duration,
+        request: Boxed<'_, Result<T, CallError>>,
+    ) -> Result<T, Fault> {
+        let answer = timeout(deadline, request).await;
         answer.map_err(|_| self.no_answer())?.map_err(|error| self.fault(&error))
     }
 

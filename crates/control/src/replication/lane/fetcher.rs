@@ -1,10 +1,16 @@
 //! One connection of a lane to the broker that it reads. Its Fetch stays in flight while the lane works on the answer of another.
 
 use crate::kafka::{Brokers, Fault, Side, admin::records::Results};
-use pointsman_core::{TopicPartition, limits::COPY_PARTITION_BYTES};
+use pointsman_core::{
+    TopicPartition,
+    limits::{COPY_PARTITION_BYTES, COPY_REQUEST},
+};
 use pointsman_wire::Struct;
-use std::{future::pending, mem::take, pin::Pin};
+use std::{future::pending, mem::take, pin::Pin, time::Duration};
 use tokio::sync::OwnedSemaphorePermit;
+
+/// The least time for an answer after the broker's wait has ended.
+const TRANSFER: Duration = Duration::from_secs(10);
 
 /// Returns the connection with the result.
 type InFlight = Pin<Box<dyn Future<Output = (Brokers, Result<Results<Struct>, Fault>)> + Send>>;
@@ -58,10 +64,13 @@ impl Fetcher {
         let bytes = bytes.map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX));
         let mut brokers = self.kept.take().unwrap_or_else(|| Brokers::new(&self.side));
         let (node, wait_ms) = (self.node, self.wait_ms.into());
+        let deadline = COPY_REQUEST.max(Duration::from_millis(self.wait_ms.into()) + TRANSFER);
         (self.asked, self.loan) = (wanted.clone(), loan);
         self.in_flight = Some(Box::pin(async move {
             let results = match brokers.admin(node).await {
-                Ok((side, mut admin)) => side.ask(admin.await_records(&wanted, bytes, true, wait_ms)).await,
+                Ok((side, mut admin)) => {
+                    side.ask_within(deadline, admin.await_records(&wanted, bytes, true, wait_ms)).await
+                }
                 Err(fault) => Err(fault),
             };
             (brokers, results)

@@ -21,12 +21,16 @@ use tokio::time::sleep;
 
 /// How long the busy Fetch waits for records. Another partition joins the lane only after it.
 pub(super) const WAIT_MS: u16 = 250;
-/// The same for the quiet Fetch: a third of the deadline of a request.
-pub(super) const QUIET_WAIT_MS: u16 = 5_000;
+/// The same for the quiet Fetch. Each one makes the broker walk all idle partitions several times.
+pub(super) const QUIET_WAIT_MS: u16 = 20_000;
 /// No partition is idle in an asynchronous lane of so many, or in a synchronous copy of so many.
 pub(super) const ALWAYS_FETCHED: usize = 100;
 /// When more partitions can become idle, the quiet Fetch is given up and begins anew with them. That is cheaper than the busy ones until it ends.
 const MANY_RESTING: usize = 1_000;
+/// For an older quiet Fetch, more than [`ALWAYS_FETCHED`] are enough.
+const QUIET_YOUNG: Duration = Duration::from_secs(5);
+/// The least `synchronous.timeout` at which an answer can wait for two polls, if the quiet Fetch has missed its record.
+const BEARS_HALF_POLLS: Duration = Duration::from_secs(4);
 /// A partition is idle after so long without a record.
 pub(super) const IDLE_AFTER: Duration = Duration::from_secs(30);
 /// The same if it has had none since it joined the lane, or was woken.
@@ -62,6 +66,7 @@ impl Lane {
             }
             wanted.extend(self.idle.iter().map(|(log, of)| (log.clone(), of.rest.real)));
             self.quiet.begin(wanted, BUSY, None);
+            self.quiet_since = self.link.now();
         }
         let is_resting = !self.busy.is_fetching();
         tokio::select! {
@@ -161,14 +166,19 @@ impl Lane {
         let ends = &self.source.cluster.ends;
         let is_copied =
             |(topic, index): &TopicPartition, of: &Copying| ends.end(topic, *index) == Some(of.rest.real);
+        let idle_before = self.idle.len();
         self.partitions.extend(self.idle.extract_if(.., |log, of| !is_copied(log, of)));
+        // Its connection may be dead.
+        let has_missed_records = self.idle.len() < idle_before;
         let link = &self.link;
         let is_idle =
             |log: &_, of: &Copying| now >= of.idle_at && is_copied(log, of) && !of.lacks_mark(link, log);
         // The marks of an excepted topic are forgotten again and again, so it would not rest for long.
         let resting =
             self.partitions.iter().filter(|(log, of)| is_idle(log, of) && !link.is_excepted(&log.0));
-        if self.quiet.is_fetching() && self.partitions.len() > MANY_RESTING && resting.count() > MANY_RESTING
+        let many = if now < self.quiet_since + QUIET_YOUNG { MANY_RESTING } else { ALWAYS_FETCHED };
+        if self.quiet.is_fetching()
+            && (has_missed_records || (self.partitions.len() > many && resting.count() > many))
         {
             self.quiet.close();
         }
@@ -177,11 +187,14 @@ impl Lane {
         for (log, copying) in self.partitions.extract_if(.., |log, of| may_rest && is_idle(log, of)) {
             // It may never have been fetched.
             self.link.advance(&log, copying.cursor);
-            self.idle.insert(log, Copying { checked_starts: None, ..copying });
+            self.idle.insert(log, Copying { is_checked: false, ..copying });
         }
         if !self.is_synchronous() {
             // Its idle partitions are checked less often than the others.
             self.checked.1 = now;
+        }
+        if !self.idle.is_empty() && (!self.is_synchronous() || link.timeout() < BEARS_HALF_POLLS) {
+            ends.note_awaited();
         }
     }
 
