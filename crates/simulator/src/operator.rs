@@ -177,6 +177,26 @@ impl Stage {
         })
     }
 
+    /// Waits until all running clusters serve, and the standbys are ready.
+    pub(crate) fn settle(&mut self) -> Result<(), String> {
+        self.await_complete()?;
+        self.await_ready()
+    }
+
+    /// Moves the first chain to its standby.
+    pub(crate) fn switch_and_settle(&mut self) -> Result<(), String> {
+        let active = self.active(0)?;
+        let standby = self.setup.standby(0, active);
+        self.poll(|stage| {
+            let command = stage.begin_switch(0, standby);
+            stage.complete(command)?;
+            (stage.await_switch(0)? == standby)
+                .then_some(())
+                .ok_or_else(|| "the switch was cancelled".to_owned())
+        })?;
+        self.settle()
+    }
+
     /// Waits until every running cluster has quorum, and none of them is left out.
     pub(crate) fn await_complete(&mut self) -> Result<(), String> {
         self.poll(|stage| {

@@ -2,7 +2,7 @@
 
 use crate::{
     cases::Case,
-    clean_copy, family, known, log, peers, plan,
+    clean_copy, family, known, log, old_records, peers, plan,
     play::Play,
     setup::{self, Setup},
     synchronous::{self, Script},
@@ -125,6 +125,8 @@ fn play(
 ) -> Result<(String, Vec<String>), String> {
     if setup.clean_copies.is_some() {
         return clean_copy::play(setup, rng);
+    } else if setup.has_old_records {
+        return old_records::play(setup, rng);
     } else if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
         return synchronous::play(setup, script, rng);
     } else if setup.is_lean() {

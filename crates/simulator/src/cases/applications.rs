@@ -1,6 +1,6 @@
 //! Faults that only certain applications or clocks meet. Those that [`known`](crate::known) names fail, and the others have to pass.
 
-use super::{CRASH, Case, QUIET, RESTART, RETURN, SWITCH, case, long_transactions, lose, plain};
+use super::{CRASH, Case, QUIET, RESTART, RETURN, SWITCH, case, long_transactions, lose, plain, world};
 use crate::{
     applications::WRITERS,
     plan::{Ending, Event, Fault, Step},
@@ -94,6 +94,11 @@ pub(super) const ALL: &[Case] = &[
         "producer-clock-is-ahead",
         |usual| with(usual, Variety { skews_ms: [2 * MINUTE_MS, 0], ..Variety::default() }),
         &[LAG, FAIL, RETURN],
+    ),
+    case(
+        "old-records-in-transactions",
+        |usual| Setup { has_old_records: true, prefix: "", ..world(usual) },
+        &[],
     ),
     case(
         "stray-write-and-a-slow-clock",

@@ -3,9 +3,8 @@
 //! Afterwards the log has each record once and in order, the table has its last values, and the group continues at the same record.
 //! That has to hold on both clusters.
 
-mod client;
-
 use crate::{
+    client::{Client, Entry},
     log,
     operator::items,
     plan::Fault,
@@ -14,7 +13,6 @@ use crate::{
     stage::{PATIENCE, Stage},
     sys,
 };
-use client::{Client, Entry};
 use pointsman_testkit::rng::Rng;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, mem::ManuallyDrop, time::Duration};
@@ -73,9 +71,9 @@ pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), Str
     if day.has_lost {
         if day.stage.rng.chance(30) { day.stage.replace_lost() } else { day.stage.bring_back() }?;
     }
-    day.settle()?;
+    day.stage.settle()?;
     day.check("with both clusters")?;
-    day.switch()?;
+    day.stage.switch_and_settle()?;
     day.check("after a switch")?;
     day.clean_rest()?;
     day.check("after the last copy")?;
@@ -95,12 +93,12 @@ impl Day {
         }
         for round in 0..8 {
             if round == 6 {
-                self.settle()?;
-                self.switch()?;
+                self.stage.settle()?;
+                self.stage.switch_and_settle()?;
             }
             let is_transaction = round == 1 || self.stage.rng.chance(25);
             for topic in TOPICS {
-                self.proxy().write(topic, is_transaction, &mut written)?;
+                self.proxy().write(topic, is_transaction, &mut written, 0)?;
             }
         }
         for (topic, index) in
@@ -111,7 +109,7 @@ impl Day {
             self.proxy().commit(topic, index, records[..read].last().map_or(0, |last| last.offset + 1))?;
             self.partitions.push(Before { topic, index, records, read });
         }
-        self.settle()?;
+        self.stage.settle()?;
         // An asynchronous failover may lose the commits of the last 2 s.
         self.stage.machine.run_for(Duration::from_secs(3));
         Ok(())
@@ -225,24 +223,6 @@ impl Day {
                 is_open.then_some(()).ok_or_else(|| format!("a topic is closed: {}", chain["holds"]))
             })
         })
-    }
-
-    fn settle(&mut self) -> Result<(), String> {
-        self.stage.await_complete()?;
-        self.stage.await_ready()
-    }
-
-    fn switch(&mut self) -> Result<(), String> {
-        let active = self.stage.active(0)?;
-        let standby = self.stage.setup.standby(0, active);
-        self.stage.poll(|stage| {
-            let command = stage.begin_switch(0, standby);
-            stage.complete(command)?;
-            (stage.await_switch(0)? == standby)
-                .then_some(())
-                .ok_or_else(|| "the switch was cancelled".to_owned())
-        })?;
-        self.settle()
     }
 
     /// Without an event one command makes both topics fit.

@@ -189,6 +189,11 @@ fn a_late_value_replaces_no_newer_one_although_its_clock_is_ahead() {
 }
 
 #[test]
+fn records_that_live_on_by_the_time_of_their_markers_do_so_in_every_copy() {
+    simulate("--case old-records-in-transactions --seeds 0..4");
+}
+
+#[test]
 fn a_late_tombstone_that_has_expired_still_deletes_its_key() {
     let text = simulate("--case late-tombstone-expires --seed 0 --log info");
 

@@ -18,32 +18,35 @@ const GROUP: &str = "billing";
 const TRANSACTIONAL_ID: &str = "writer";
 const KEYS: usize = 5;
 const TOPIC_RESOURCE: i8 = 2;
+const TRANSACTION_KEY: i8 = 1;
 
-pub(super) struct Client<'a> {
-    pub(super) stage: &'a mut Stage,
-    pub(super) servers: Vec<String>,
+pub(crate) struct Client<'a> {
+    pub(crate) stage: &'a mut Stage,
+    pub(crate) servers: Vec<String>,
 }
 
-pub(super) struct Entry {
-    pub(super) offset: i64,
-    pub(super) key: String,
-    pub(super) value: String,
+pub(crate) struct Entry {
+    pub(crate) offset: i64,
+    pub(crate) key: String,
+    pub(crate) value: String,
 }
 
 impl Client<'_> {
-    /// Two records to each partition. Their values count on from `written`.
-    pub(super) fn write(
+    /// Two records to each partition. Their values count on from `written`, and their timestamps are `age_ms` old.
+    pub(crate) fn write(
         &mut self,
         topic: &str,
         is_transaction: bool,
         written: &mut u32,
+        age_ms: i64,
     ) -> Result<(), String> {
         let producer = if is_transaction { self.begin(topic)? } else { Stamp::NONE };
         for index in 0..PARTITIONS {
             let records = [(); 2].map(|()| {
                 *written += 1;
                 let key = format!("key-{}", self.stage.rng.below(KEYS));
-                Record::now(Some(key.into()), Some(format!("{written:03}").into()))
+                let record = Record::now(Some(key.into()), Some(format!("{written:03}").into()));
+                Record { timestamp: record.timestamp - age_ms, ..record }
             });
             let mut batch = encode(&records, producer).to_vec();
             if is_transaction {
@@ -67,6 +70,12 @@ impl Client<'_> {
         Ok(())
     }
 
+    /// A cluster has no coordinator of transactions until somebody asks for one.
+    pub(crate) fn find_coordinator(&mut self) -> Result<(), String> {
+        let request = Struct::new().with("Key", TRANSACTIONAL_ID).with("KeyType", TRANSACTION_KEY);
+        self.call((ApiKey::FIND_COORDINATOR, 2), &request).map(drop)
+    }
+
     fn begin(&mut self, topic: &str) -> Result<Stamp, String> {
         let request =
             Struct::new().with("TransactionalId", TRANSACTIONAL_ID).with("TransactionTimeoutMs", 60_000);
@@ -83,7 +92,7 @@ impl Client<'_> {
     }
 
     /// All committed records.
-    pub(super) fn read(&mut self, topic: &str, index: i32) -> Result<Vec<Entry>, String> {
+    pub(crate) fn read(&mut self, topic: &str, index: i32) -> Result<Vec<Entry>, String> {
         let (mut next, end, mut all) =
             (self.offset(topic, index, -2)?, self.offset(topic, index, -1)?, Vec::new());
         while next < end {
@@ -119,21 +128,21 @@ impl Client<'_> {
         Ok(all)
     }
 
-    pub(super) fn commit(&mut self, topic: &str, index: i32, offset: i64) -> Result<(), String> {
+    pub(crate) fn commit(&mut self, topic: &str, index: i32, offset: i64) -> Result<(), String> {
         let partition = Struct::new().with("PartitionIndex", index).with("CommittedOffset", offset);
         let topics = vec![named(topic).with("Partitions", vec![partition])];
         self.call((ApiKey::OFFSET_COMMIT, 5), &Struct::new().with("GroupId", GROUP).with("Topics", topics))
             .map(drop)
     }
 
-    pub(super) fn committed(&mut self, topic: &str, index: i32) -> Result<i64, String> {
+    pub(crate) fn committed(&mut self, topic: &str, index: i32) -> Result<i64, String> {
         let topics = vec![named(topic).with("PartitionIndexes", vec![Value::from(index)])];
         let answer = self
             .call((ApiKey::OFFSET_FETCH, 5), &Struct::new().with("GroupId", GROUP).with("Topics", topics))?;
         Ok(first(&answer, "Topics")?.int("CommittedOffset"))
     }
 
-    pub(super) fn setting(&mut self, topic: &str, name: &str) -> Result<String, String> {
+    pub(crate) fn setting(&mut self, topic: &str, name: &str) -> Result<String, String> {
         let resource = Struct::new()
             .with("ResourceType", TOPIC_RESOURCE)
             .with("ResourceName", topic)
