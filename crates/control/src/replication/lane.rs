@@ -18,7 +18,6 @@ use super::{
     table::free_later,
 };
 use crate::kafka::{Brokers, CallError};
-use copying::Polled;
 use fetcher::Fetcher;
 use pointsman_core::{
     Now, TopicPartition,
@@ -31,7 +30,7 @@ use pointsman_core::{
     support::error::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
-use reading::{ALWAYS_FETCHED, IDLE_AFTER, QUIET_WAIT_MS, WAIT_MS};
+use reading::{ALWAYS_FETCHED, IDLE_AFTER};
 use roster::{Exit, Kind, Roster, Route};
 use std::{
     collections::BTreeMap,
@@ -70,8 +69,6 @@ struct Lane {
     busy: Fetcher,
     /// Only a synchronous lane uses it.
     quiet: Fetcher,
-    /// When its Fetch began.
-    quiet_since: Now,
     target: Brokers,
     origins: origins::Writer,
     partitions: BTreeMap<TopicPartition, Copying>,
@@ -84,7 +81,8 @@ struct Lane {
     idle_due: Now,
     /// In a synchronous lane: those of their last check.
     idle_grounds: Option<Grounds>,
-    idle_polled: Polled,
+    /// The changes of first offsets before that check.
+    idle_starts: u64,
     /// [`Marks::losses`](pointsman_core::log::synchronous::Marks::losses) when their marks were last looked at.
     lost_marks: u64,
     /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
@@ -119,9 +117,8 @@ impl Lanes {
             nodes,
             kind,
             source: holder.clone(),
-            busy: Fetcher::new(holder, nodes[0], WAIT_MS),
-            quiet: Fetcher::new(holder, nodes[0], QUIET_WAIT_MS),
-            quiet_since: Now::ZERO,
+            busy: Fetcher::new(holder, nodes[0]),
+            quiet: Fetcher::new(holder, nodes[0]),
             target: Brokers::new(&link.target),
             origins: origins::Writer::default(),
             partitions: BTreeMap::new(),
@@ -130,7 +127,7 @@ impl Lanes {
             idle_compared: 0,
             idle_due: Now::ZERO,
             idle_grounds: None,
-            idle_polled: Polled::default(),
+            idle_starts: 0,
             lost_marks: 0,
             checked: Default::default(),
             published: Default::default(),
@@ -374,15 +371,14 @@ impl Lane {
         };
         self.partitions.retain(stays);
         if self.kind.is_synchronous {
-            let polled = Polled::of(link, &view, self.idle.keys());
-            let (changed, mut count) = (polled.changes(&self.idle_polled), 0);
-            self.idle_polled = polled;
+            let (starts, mut count) = (copying::start_changes(link, &view), 0);
+            let has_same_starts = std::mem::replace(&mut self.idle_starts, starts) == starts;
             self.idle.retain(|log, of| {
-                if !checks_idle && of.is_checked && !changed.contains(log) && (view.wants)(&log.0) {
+                if !checks_idle && of.is_as_checked(link, &view, log, has_same_starts) {
                     return true;
                 }
                 count += 1;
-                of.note_check(link, log);
+                of.note_check(link, &view, log);
                 stays(log, of)
             });
             if count > 0 {

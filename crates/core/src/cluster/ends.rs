@@ -27,6 +27,7 @@ struct Known {
     reads: i64,
     read_in: LogOffsets,
     starts: LogOffsets,
+    start_changes: u64,
     polled: Option<Now>,
     policies: Arc<CleanupPolicies>,
     /// When the last rounds of polls began that have read any end, each with `reads` before it.
@@ -173,7 +174,12 @@ impl LogEndOffsets {
     /// Takes first offsets in.
     pub fn take_starts<'a>(&self, polled: impl Iterator<Item = (&'a Arc<str>, i32, i64)>) {
         let mut known = self.known();
-        polled.filter(|p| p.2 >= 0).for_each(|(topic, partition, at)| known.starts.set(topic, partition, at));
+        for (topic, partition, start) in polled.filter(|p| p.2 >= 0) {
+            if known.starts.get(topic, partition) != Some(start) {
+                known.starts.set(topic, partition, start);
+                known.start_changes += 1;
+            }
+        }
     }
 
     /// Which of the logs are compacted.
@@ -192,6 +198,7 @@ impl LogEndOffsets {
         known.ends.retain(&keep);
         known.read_in.retain(&keep);
         known.starts.retain(&keep);
+        known.start_changes += 1;
         known.growth.retain(&keep);
     }
 
@@ -253,11 +260,9 @@ impl LogEndOffsets {
         self.known().starts.clone()
     }
 
-    /// The first offsets of these topics.
-    pub fn starts_of<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>) -> LogOffsets {
-        let (known, mut starts) = (self.known(), LogOffsets::default());
-        topics.for_each(|topic| starts.set_all(topic, known.starts.of(topic)));
-        starts
+    /// Grows each time that a first offset changes, which is rare.
+    pub fn start_changes(&self) -> u64 {
+        self.known().start_changes
     }
 
     /// All end offsets as of now, bounded by [`limits::SWITCH_POINT`].
@@ -283,6 +288,18 @@ mod tests {
         let since = |second| [0, 1].map(|partition| ends.end_since("a", partition, Now::from_secs(second)));
 
         assert_eq!([0, 2, 3].map(since), [[Some(5); 2], [None, Some(5)], [None; 2]]);
+    }
+
+    #[test]
+    fn only_a_new_first_offset_counts_as_a_change() {
+        let (ends, topic) = (LogEndOffsets::default(), Arc::from("a"));
+
+        let changes = [0, 0, 7, 7].map(|start| {
+            ends.take_starts([(&topic, 0, start)].into_iter());
+            ends.start_changes()
+        });
+
+        assert_eq!(changes, [1, 1, 2, 2]);
     }
 
     #[test]

@@ -90,17 +90,6 @@ impl LogOffsets {
         topics.fold(0, u64::saturating_add)
     }
 
-    /// The partitions that are known here, and have another offset or none in `before`.
-    pub fn changes<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = (&'a Arc<str>, i32)> {
-        let changed = self.topics.iter().filter(|(topic, offsets)| before.row(topic) != *offsets);
-        changed.flat_map(|(topic, _)| {
-            let former = before.in_topic(topic);
-            let changed =
-                self.of(topic).filter(move |(partition, offset)| former(*partition) != Some(*offset));
-            changed.map(move |(partition, _)| (topic, partition))
-        })
-    }
-
     /// Partitions that there is room for.
     pub fn len(&self) -> usize {
         self.slots
@@ -228,18 +217,6 @@ mod tests {
         let found = found.map(|(topic, partition)| logs.get(topic, partition));
         assert_eq!(found, [Some(12), None, Some(7), None, None, Some(0), None]);
         assert_eq!(logs.len(), 4);
-    }
-
-    #[test]
-    fn changes_are_the_offsets_that_are_new_higher_or_lower() {
-        let (before, mut after) = (logs(), logs());
-        for (topic, partition, offset) in [("a", 0, 11), ("a", 1, 0), ("a", 2, 7), ("c", 1, 3)] {
-            after.set(&topic.into(), partition, offset);
-        }
-
-        let changes = Vec::from_iter(after.changes(&before).map(|(topic, partition)| (&**topic, partition)));
-
-        assert_eq!(changes, [("a", 0), ("a", 1), ("c", 1)]);
     }
 
     #[test]

@@ -6,7 +6,10 @@ use crate::{
     handle::served::ServedChain,
     kafka::{
         Admin, CallError, Connection, Side,
-        admin::{groups::Group, offsets::END},
+        admin::{
+            groups::{Commits, Group},
+            offsets::END,
+        },
     },
 };
 use pointsman_core::{
@@ -23,6 +26,9 @@ use std::{
     sync::Arc,
 };
 use tokio::{task::JoinSet, time::timeout};
+
+/// The commits of more groups are read with one request, if the broker can answer that.
+const ASKED_SINGLY: usize = 20;
 
 #[derive(Default)]
 pub(super) struct Sampler {
@@ -123,7 +129,18 @@ impl Broker {
                 led.map(|(index, _)| (topic.name.clone(), index))
             },
         ));
-        self.groups(&mut connection, scope, &mut sample).await?;
+        let empty = members(&mut connection, scope, &mut sample).await?;
+        let mut commits = None;
+        if empty.len() > ASKED_SINGLY {
+            commits = connection.committed_together(&empty, false).await?;
+            connection =
+                Connection::reopen(Some(connection), &scope.side.dialer, address, DIRECT_ROUND).await?;
+        }
+        let commits = match commits {
+            Some(commits) => commits,
+            None => connection.committed_all(&empty, false).await?,
+        };
+        self.compare_commits(empty.iter().zip(commits), scope, &mut sample);
         if !led.is_empty() {
             self.writers(Admin::Broker(&mut connection), &led, scope, &mut sample).await?;
         }
@@ -189,33 +206,14 @@ impl Broker {
         (quiet, others)
     }
 
-    async fn groups(
+    fn compare_commits<'a>(
         &mut self,
-        connection: &mut Connection,
+        groups: impl Iterator<Item = (&'a Arc<str>, Result<Commits, CallError>)>,
         scope: &Scope,
         sample: &mut Sample,
-    ) -> Result<(), CallError> {
-        let mut groups = Admin::Broker(connection).described_groups().await?;
-        groups.retain(|group| !reserved::is_group(&group.id) && scope.concerns(group));
-        let (empty, running): (Vec<_>, Vec<_>) =
-            groups.into_iter().partition(|group| group.members.is_empty());
-        for Group { id, state, members, .. } in running {
-            let group = Arc::<str>::from(id);
-            sample.members.extend(members.into_iter().filter(|member| !member.is_placeholder()).map(
-                |member| Listed {
-                    print: Fingerprint::of_member(&group, &member.id),
-                    group: group.clone(),
-                    host: member.host.trim_start_matches('/').into(),
-                    client_id: member.client_id,
-                    is_static: member.instance_id.is_some(),
-                    is_joining: state.ends_with("Rebalance"),
-                    is_of_known_group: false,
-                },
-            ));
-        }
-        let (before, names) =
-            (take(&mut self.commits), scope.window(empty.into_iter().map(|group| group.id.into()).collect()));
-        for (group, commits) in names.iter().zip(connection.committed_all(&names, false).await?) {
+    ) {
+        let before = take(&mut self.commits);
+        for (group, commits) in groups {
             let Ok(mut commits) = commits else { continue };
             commits.retain(|(topic, _), commit| {
                 scope.topics.contains(topic) && Stamp::take(&mut commit.metadata).is_none()
@@ -226,8 +224,33 @@ impl Broker {
             }
             self.commits.insert(group.clone(), sum);
         }
-        Ok(())
     }
+}
+
+/// Adds the members of a broker's groups to the sample. Returns the groups without members that this round looks at.
+async fn members(
+    connection: &mut Connection,
+    scope: &Scope,
+    sample: &mut Sample,
+) -> Result<Vec<Arc<str>>, CallError> {
+    let mut groups = Admin::Broker(connection).described_groups().await?;
+    groups.retain(|group| !reserved::is_group(&group.id) && scope.concerns(group));
+    let (empty, running): (Vec<_>, Vec<_>) = groups.into_iter().partition(|group| group.members.is_empty());
+    for Group { id, state, members, .. } in running {
+        let group = Arc::<str>::from(id);
+        sample.members.extend(members.into_iter().filter(|member| !member.is_placeholder()).map(|member| {
+            Listed {
+                print: Fingerprint::of_member(&group, &member.id),
+                group: group.clone(),
+                host: member.host.trim_start_matches('/').into(),
+                client_id: member.client_id,
+                is_static: member.instance_id.is_some(),
+                is_joining: state.ends_with("Rebalance"),
+                is_of_known_group: false,
+            }
+        }));
+    }
+    Ok(scope.window(empty.into_iter().map(|group| group.id.into()).collect()))
 }
 
 /// The fingerprints of the batches before `end` and from a time on, and the offset up to which they go.

@@ -1,21 +1,17 @@
 //! A partition in a lane: how far its copy is, and what the survey has checked for it.
 
 use super::roster::Kind;
-use crate::replication::link::{Link, View};
+use crate::replication::link::{Link, Side, View};
 use pointsman_core::{
     Now, TopicPartition,
-    cluster::LogOffsets,
     log::{
-        self, ClusterId, OPEN, Span,
+        self, OPEN, Span,
         copy::{Cursor, Fetched, Packing},
         standby::Policy,
     },
 };
 use pointsman_wire::BatchHeader;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// A partition in a lane.
@@ -36,9 +32,8 @@ pub(in crate::replication) struct Copying {
     pub(in crate::replication) active_at: Now,
     /// From then on it may leave the busy Fetch.
     pub(in crate::replication) idle_at: Now,
-    /// While it is idle in a synchronous lane: it would pass its last check again, given the same [`Polled`] offsets and
-    /// [grounds](crate::replication::grounds::Grounds), and if its topic is wanted.
-    pub(in crate::replication) is_checked: bool,
+    /// While it is idle in a synchronous lane: its first offsets on all clusters before its last check. `None`: a check is due.
+    pub(in crate::replication) checked_starts: Option<Vec<Option<i64>>>,
     /// Answers may wait for it.
     pub(in crate::replication) is_synchronous: bool,
 }
@@ -51,14 +46,6 @@ pub(in crate::replication) struct Checked {
     pub(in crate::replication) start: i64,
     pub(in crate::replication) policy: Policy,
     pub(in crate::replication) at: Now,
-}
-
-/// The polled offsets that the check of a partition reads.
-#[derive(Default)]
-pub(super) struct Polled {
-    starts: BTreeMap<ClusterId, LogOffsets>,
-    /// On the standby.
-    ends: LogOffsets,
 }
 
 impl Checked {
@@ -91,15 +78,33 @@ impl Copying {
     }
 
     /// Call it before a check of an idle partition.
-    pub(super) fn note_check(&mut self, link: &Link, log @ (topic, index): &TopicPartition) {
+    pub(super) fn note_check(&mut self, link: &Link, view: &View, log: &TopicPartition) {
         // An alarm and a lag can end its stay as time passes.
         let is_timeless = link
             .partitions()
             .get(log)
             .is_some_and(|known| known.alarm.is_none() && known.memory.lag.is_zero());
-        // An end from before the last write begins to count when a poll confirms it.
-        let has_end = link.target.cluster.ends.end_since(topic, *index, self.active_at).is_some();
-        self.is_checked = is_timeless && has_end;
+        self.checked_starts = is_timeless.then(|| starts(link, view, log).collect());
+    }
+
+    /// Whether it would pass that check again, given the same [grounds](crate::replication::grounds::Grounds).
+    pub(super) fn is_as_checked(
+        &self,
+        link: &Link,
+        view: &View,
+        log @ (topic, index): &TopicPartition,
+        has_same_starts: bool,
+    ) -> bool {
+        self.checked_starts
+            .as_ref()
+            .is_some_and(|checked| has_same_starts || starts(link, view, log).eq(checked.iter().copied()))
+            && link
+                .target
+                .cluster
+                .ends
+                .end_since(topic, *index, self.active_at)
+                .is_none_or(|end| end == self.cursor.offset)
+            && (view.wants)(topic)
     }
 
     pub(super) fn kind(&self, link: &Link, topic: &str) -> Kind {
@@ -111,24 +116,21 @@ impl Copying {
     }
 }
 
-impl Polled {
-    /// Those of the topics of these sorted partitions. It has to be taken before the checks that it stands for.
-    pub(super) fn of<'a>(link: &Link, view: &View, logs: impl Iterator<Item = &'a TopicPartition>) -> Self {
-        let mut topics = Vec::from_iter(logs.map(|(topic, _)| topic));
-        topics.dedup();
-        let topics = || topics.iter().copied();
-        let others = view.sides.iter().filter(|side| side.id != link.source.id && side.id != link.target.id);
-        let sides = [&link.source, &link.target].into_iter().chain(others);
-        let starts = sides.map(|side| (side.id, side.cluster.ends.starts_of(topics())));
-        Self { starts: starts.collect(), ends: link.target.cluster.ends.ends_after(topics(), 0) }
-    }
+/// The polled first offsets of a partition on all clusters of the chain.
+fn starts<'a>(
+    link: &'a Link,
+    view: &'a View,
+    (topic, index): &'a TopicPartition,
+) -> impl Iterator<Item = Option<i64>> + 'a {
+    sides(link, view).map(move |side| side.cluster.ends.start(topic, *index))
+}
 
-    pub(super) fn changes(&self, before: &Self) -> BTreeSet<TopicPartition> {
-        let unknown = LogOffsets::default();
-        let starts =
-            self.starts.iter().map(|(id, starts)| (starts, before.starts.get(id).unwrap_or(&unknown)));
-        let changes =
-            starts.chain([(&self.ends, &before.ends)]).flat_map(|(now, before)| now.changes(before));
-        changes.map(|(topic, index)| (topic.clone(), index)).collect()
-    }
+/// Grows each time that any of those changes.
+pub(super) fn start_changes(link: &Link, view: &View) -> u64 {
+    sides(link, view).map(|side| side.cluster.ends.start_changes()).sum()
+}
+
+fn sides<'a>(link: &'a Link, view: &'a View) -> impl Iterator<Item = &'a Side> {
+    let others = view.sides.iter().filter(move |side| side.id != link.source.id && side.id != link.target.id);
+    [&link.source, &link.target].into_iter().chain(others)
 }

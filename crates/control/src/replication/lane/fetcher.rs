@@ -18,8 +18,6 @@ type InFlight = Pin<Box<dyn Future<Output = (Brokers, Result<Results<Struct>, Fa
 pub(super) struct Fetcher {
     side: Side,
     node: i32,
-    /// How long the broker waits for a first record.
-    wait_ms: u16,
     /// Between two fetches.
     kept: Option<Brokers>,
     in_flight: Option<InFlight>,
@@ -36,8 +34,8 @@ pub(super) struct Answer {
 }
 
 impl Fetcher {
-    pub(super) fn new(side: &Side, node: i32, wait_ms: u16) -> Self {
-        Self { side: side.clone(), node, wait_ms, kept: None, in_flight: None, asked: Vec::new(), loan: None }
+    pub(super) fn new(side: &Side, node: i32) -> Self {
+        Self { side: side.clone(), node, kept: None, in_flight: None, asked: Vec::new(), loan: None }
     }
 
     pub(super) fn is_fetching(&self) -> bool {
@@ -49,9 +47,11 @@ impl Fetcher {
     }
 
     /// Begins a Fetch of so many bytes and those of the loan, unless nothing is wanted. It is sent when its answer is awaited.
+    /// The broker waits so long for a first record.
     pub(super) fn begin(
         &mut self,
         wanted: Vec<(TopicPartition, i64)>,
+        wait: Duration,
         bytes: usize,
         loan: Option<OwnedSemaphorePermit>,
     ) {
@@ -63,8 +63,8 @@ impl Fetcher {
             [COPY_PARTITION_BYTES, bytes + loan.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)];
         let bytes = bytes.map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX));
         let mut brokers = self.kept.take().unwrap_or_else(|| Brokers::new(&self.side));
-        let (node, wait_ms) = (self.node, self.wait_ms.into());
-        let deadline = COPY_REQUEST.max(Duration::from_millis(self.wait_ms.into()) + TRANSFER);
+        let (node, wait_ms) = (self.node, i32::try_from(wait.as_millis()).unwrap_or(i32::MAX));
+        let deadline = COPY_REQUEST.max(wait + TRANSFER);
         (self.asked, self.loan) = (wanted.clone(), loan);
         self.in_flight = Some(Box::pin(async move {
             let results = match brokers.admin(node).await {
@@ -91,6 +91,6 @@ impl Fetcher {
     }
 
     pub(super) fn close(&mut self) {
-        *self = Self::new(&self.side, self.node, self.wait_ms);
+        *self = Self::new(&self.side, self.node);
     }
 }

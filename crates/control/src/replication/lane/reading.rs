@@ -20,15 +20,14 @@ use std::{
 use tokio::time::sleep;
 
 /// How long the busy Fetch waits for records. Another partition joins the lane only after it.
-pub(super) const WAIT_MS: u16 = 250;
-/// The same for the quiet Fetch. Each one makes the broker walk all idle partitions several times.
-pub(super) const QUIET_WAIT_MS: u16 = 20_000;
+const WAIT: Duration = Duration::from_millis(250);
+/// The same for the quiet Fetch, at least and at most. Each one makes the broker walk all idle partitions several times.
+/// Firewalls and balancers let a connection be silent for Kafka's default request timeout.
+const QUIET_WAIT: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(30)];
 /// No partition is idle in an asynchronous lane of so many, or in a synchronous copy of so many.
 pub(super) const ALWAYS_FETCHED: usize = 100;
 /// When more partitions can become idle, the quiet Fetch is given up and begins anew with them. That is cheaper than the busy ones until it ends.
 const MANY_RESTING: usize = 1_000;
-/// For an older quiet Fetch, more than [`ALWAYS_FETCHED`] are enough.
-const QUIET_YOUNG: Duration = Duration::from_secs(5);
 /// The least `synchronous.timeout` at which an answer can wait for two polls, if the quiet Fetch has missed its record.
 const BEARS_HALF_POLLS: Duration = Duration::from_secs(4);
 /// A partition is idle after so long without a record.
@@ -55,7 +54,7 @@ impl Lane {
         let was_fetching = self.busy.is_fetching();
         if !was_fetching && Rule::Progress.holds() {
             let (share, loan) = (self.share(), self.loan());
-            self.busy.begin(self.wanted(), share, loan);
+            self.busy.begin(self.wanted(), WAIT, share, loan);
         }
         if self.is_synchronous() && !self.quiet.is_fetching() && Rule::Progress.holds() {
             let mut wanted = Vec::new();
@@ -65,16 +64,22 @@ impl Lane {
                 wanted.extend(self.wanted().into_iter().filter(|(log, _)| !covered.contains(log)));
             }
             wanted.extend(self.idle.iter().map(|(log, of)| (log.clone(), of.rest.real)));
-            self.quiet.begin(wanted, BUSY, None);
-            self.quiet_since = self.link.now();
+            self.quiet.begin(wanted, self.quiet_wait(), BUSY, None);
         }
         let is_resting = !self.busy.is_fetching();
         tokio::select! {
             biased;
             answer = self.quiet.answer() => Some(answer),
             answer = self.busy.answer() => Some(answer),
-            () = sleep(Duration::from_millis(WAIT_MS.into())), if is_resting => None,
+            () = sleep(WAIT), if is_resting => None,
         }
+    }
+
+    /// The quiet Fetch ends when a further partition can become idle.
+    fn quiet_wait(&self) -> Duration {
+        let ([shortest, longest], now) = (QUIET_WAIT, self.link.now());
+        let next = self.partitions.values().map(|of| of.idle_at.saturating_sub(now)).min();
+        next.unwrap_or(longest).clamp(shortest, longest)
     }
 
     /// Brokers fill a response in the order of the request, so the partitions come first that have waited longest.
@@ -176,9 +181,9 @@ impl Lane {
         // The marks of an excepted topic are forgotten again and again, so it would not rest for long.
         let resting =
             self.partitions.iter().filter(|(log, of)| is_idle(log, of) && !link.is_excepted(&log.0));
-        let many = if now < self.quiet_since + QUIET_YOUNG { MANY_RESTING } else { ALWAYS_FETCHED };
         if self.quiet.is_fetching()
-            && (has_missed_records || (self.partitions.len() > many && resting.count() > many))
+            && (has_missed_records
+                || (self.partitions.len() > MANY_RESTING && resting.count() > MANY_RESTING))
         {
             self.quiet.close();
         }
@@ -187,7 +192,7 @@ impl Lane {
         for (log, copying) in self.partitions.extract_if(.., |log, of| may_rest && is_idle(log, of)) {
             // It may never have been fetched.
             self.link.advance(&log, copying.cursor);
-            self.idle.insert(log, Copying { is_checked: false, ..copying });
+            self.idle.insert(log, Copying { checked_starts: None, ..copying });
         }
         if !self.is_synchronous() {
             // Its idle partitions are checked less often than the others.

@@ -127,7 +127,7 @@ impl Survey {
             old_end: if holes == Holes::Suspect { facts.source.end } else { 0 },
             active_at: link.now(),
             idle_at: link.now() + FIRST_IDLE_AFTER,
-            is_checked: false,
+            checked_starts: None,
             is_synchronous: is_whole && facts.is_synchronous,
         };
         self.lanes.add(&link, key, copying)
