@@ -67,11 +67,14 @@ impl Lane {
             self.quiet.begin(wanted, self.quiet_wait(), BUSY, None);
         }
         let is_resting = !self.busy.is_fetching();
+        // Resting lanes wake together, which costs less than one after the other.
+        let until_tick =
+            WAIT.saturating_sub(Duration::from_nanos_u128(self.link.now().as_nanos() % WAIT.as_nanos()));
         tokio::select! {
             biased;
             answer = self.quiet.answer() => Some(answer),
             answer = self.busy.answer() => Some(answer),
-            () = sleep(WAIT), if is_resting => None,
+            () = sleep(until_tick), if is_resting => None,
         }
     }
 
