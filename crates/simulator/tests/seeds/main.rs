@@ -2,6 +2,7 @@
 
 mod clean_copies;
 mod dialects;
+mod timestamps;
 
 use pointsman_core::log::Rule;
 use std::{collections::BTreeSet, process::Command};
@@ -169,28 +170,6 @@ fn the_unanswered_writes_of_clients_are_not_delivered_although_their_clock_is_ah
 fn the_ends_of_a_log_keep_their_rules_over_an_asynchronous_failover() {
     simulate("--case empty-partition-at-a-failover --seeds 0..2");
     simulate("--case end-goes-back-at-a-failover --seeds 0..2");
-}
-
-#[test]
-fn a_stray_write_is_recognised_although_the_clock_is_slow() {
-    simulate("--case stray-write-and-a-slow-clock --seeds 0..4");
-}
-
-#[test]
-fn an_interrupted_transaction_is_aborted_although_the_clock_is_slow() {
-    let text = simulate("--case switch-amid-a-transaction-and-a-slow-clock --seed 0 --log info");
-
-    assert!(text.contains("an interrupted transaction is being aborted"), "{text}");
-}
-
-#[test]
-fn a_late_value_replaces_no_newer_one_although_its_clock_is_ahead() {
-    simulate("--case producer-clock-is-ahead --seeds 0..2");
-}
-
-#[test]
-fn records_that_live_on_by_the_time_of_their_markers_do_so_in_every_copy() {
-    simulate("--case old-records-in-transactions --seeds 0..4");
 }
 
 #[test]
