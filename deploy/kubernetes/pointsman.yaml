@@ -8,7 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: pointsman
     app.kubernetes.io/instance: kafka
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
 data:
   pointsman.yaml: |
     clusters:
@@ -51,7 +51,7 @@ metadata:
   labels:
     app.kubernetes.io/name: pointsman
     app.kubernetes.io/instance: kafka
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   type: LoadBalancer
   selector:
@@ -76,7 +76,7 @@ metadata:
   labels:
     app.kubernetes.io/name: pointsman
     app.kubernetes.io/instance: kafka
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
     app.kubernetes.io/component: metrics
 spec:
   clusterIP: None
@@ -98,7 +98,7 @@ metadata:
   labels:
     app.kubernetes.io/name: pointsman
     app.kubernetes.io/instance: kafka
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "1.0.0"
 spec:
   # A StatefulSet never runs the old and the new pod at once: two instances would decide separately.
   replicas: 1
@@ -130,7 +130,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: pointsman
-          image: registry.example.com/pointsman:0.1.0
+          image: registry.example.com/pointsman:1.0.0
           imagePullPolicy: IfNotPresent
           args: [run]
           env:

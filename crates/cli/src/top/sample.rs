@@ -20,7 +20,7 @@ pub(super) fn status() -> Value {
         json!({ "slot": slot, "advertised": address, "broker": format!("{broker}@kafka-b{broker}:9092") })
     };
     json!({
-        "version": "0.1.0", "generation": 7, "uptime_s": 4000.7,
+        "version": "1.0.0", "generation": 7, "uptime_s": 4000.7,
         "clusters": [
             { "name": "primary", "quorum": false, "healthy": 2, "needed": 3, "topics": 12, "notes": [],
               "brokers": [

@@ -80,7 +80,7 @@ fn large() -> Value {
 #[test]
 fn at_80_x_24_everything_of_a_failover_is_there() {
     let screen = text(&sample::model(), (80, 24));
-    let expected = " Pointsman 0.1.0  127.0.0.1:9901                       ● generation 7, up 1h 6m
+    let expected = " Pointsman 1.0.0  127.0.0.1:9901                       ● generation 7, up 1h 6m
  main  ● secondary serves   31 conns  in 1.2 MB/s  out 3.4 MB/s  412 req/s
 ─ Clusters and slots ────────────────────────────────────────────── 1-15 of 19 ─
 primary  ✗ NO QUORUM  2 of 5 healthy, 3 needed, 12 topics
