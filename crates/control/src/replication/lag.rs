@@ -17,6 +17,7 @@ use pointsman_core::{
     observe::replication::TopicCopy,
 };
 use std::{
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -88,19 +89,24 @@ pub(super) async fn caught_up(
             let is_lost = |((topic, index), copied): &(TopicPartition, i64)| {
                 ends.get(topic, *index).is_some_and(|end| end < *copied)
             };
-            if let Some(((topic, index), _)) = copied.into_iter().find(is_lost) {
+            let lost = copied.into_iter().find(is_lost);
+            if let Some(((topic, index), _)) = &lost {
                 why = format!("the standby has lost records of partition {index} of topic {topic}");
                 sleep(RETRY).await;
-            } else if first_behind(&link, tails).is_none() {
+            }
+            let mut late = behind(&link, tails, |_| true);
+            if late.is_empty() && lost.is_none() {
                 return true;
             }
-            while let Some(behind) = first_behind(&link, tails) {
-                why = behind;
+            // Clients wait, so the other topics are visited only once more, at the end.
+            while let Some(first) = late.values().next() {
+                why.clone_from(first);
                 if let Some(topic) = replaced_copy(&link) {
                     why = format!("the standby has lost its copy of topic {topic}");
                     return false;
                 }
                 sleep(CHECK_INTERVAL).await;
+                late = behind(&link, tails, |topic| late.contains_key(topic));
             }
         }
     };
@@ -231,23 +237,26 @@ pub(super) async fn copy_settings(link: &Arc<Link>) -> Option<String> {
     })
 }
 
-/// The first partition that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.
-fn first_behind(link: &Link, tails: &ReplayedTails) -> Option<String> {
-    let (view, topology, mut first) = (link.view(), link.source.cluster.topology.load(), None);
-    let topics = topology.topics.values().filter(|of| (view.wants)(&of.name));
-    for log in topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))) {
+/// Those of the asked topics that are not in sync, each with the cause.
+fn behind(link: &Link, tails: &ReplayedTails, is_asked: impl Fn(&str) -> bool) -> BTreeMap<Arc<str>, String> {
+    let (view, topology) = (link.view(), link.source.cluster.topology.load());
+    let topics = topology.topics.values().filter(|of| is_asked(&of.name) && (view.wants)(&of.name));
+    topics
+        .filter_map(|of| Some((of.name.clone(), first_behind(link, tails, &of.name, of.partitions.len())?)))
+        .collect()
+}
+
+/// The first partition of a topic that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.
+fn first_behind(link: &Link, tails: &ReplayedTails, topic: &Arc<str>, partitions: usize) -> Option<String> {
+    let (common, source, mut first) = (Common::of(link, topic), &link.source.cluster.ends, None);
+    for index in (0..).take(partitions) {
+        let log = (topic.clone(), index);
         let partition = link.partitions().get(&log).cloned().unwrap_or_default();
-        let source = &link.source.cluster.ends;
-        let common = Common::of(link, &log.0);
-        let standing = Standing::of(
-            link,
-            (&log, &link.log(&log)),
-            (&partition, common),
-            [source.start(&log.0, log.1), source.end(&log.0, log.1)],
-        );
+        let offsets = [source.start(topic, index), source.end(topic, index)];
+        let standing = Standing::of(link, (&log, &link.log(&log)), (&partition, common), offsets);
         let is_copying = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
-        let tail = tails.get(&log.0).and_then(|tails| tails.get(&log.1));
+        let tail = tails.get(topic).and_then(|tails| tails.get(&index));
         let has_all = standing.missing == 0 || tail == Some(&(standing.copied..standing.end));
         if partition.owner == Owner::Replay || standing.is_left_out(link, &log) {
             continue;
@@ -260,8 +269,8 @@ fn first_behind(link: &Link, tails: &ReplayedTails) -> Option<String> {
         first.get_or_insert_with(|| {
             let why = common.reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
             format!(
-                "partition {} of topic {} is not in sync, and lacks {} records{why}",
-                log.1, log.0, standing.missing
+                "partition {index} of topic {topic} is not in sync, and lacks {} records{why}",
+                standing.missing
             )
         });
     }

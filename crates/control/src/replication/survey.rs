@@ -292,7 +292,7 @@ impl Survey {
         let mut due: Vec<TopicPartition> = all.into_iter().take(round).map(|(_, log)| log).collect();
         due.sort();
         let topics: BTreeSet<Arc<str>> = due.iter().map(|(topic, _)| topic.clone()).collect();
-        let mut created = Vec::new();
+        let mut creations = self.topics.read_ahead(topics.iter()).await;
         for topic in topics {
             if self
                 .link
@@ -306,13 +306,13 @@ impl Survey {
                 let fault = self.link.target.transient("the former topic of this name is being deleted");
                 due.extract_if(.., |log| log.0 == topic)
                     .for_each(|log| self.link.give_back(&log, Err(fault.clone())));
-            } else if let Err(fault) = self.topics.create_among(&topic, &mut created).await {
+            } else if let Err(fault) = self.topics.create_among(&topic, &mut creations).await {
                 let is_missing =
                     |log: &mut TopicPartition| log.0 == topic && self.link.target.leader(log).is_err();
                 due.extract_if(.., is_missing).for_each(|log| self.link.give_back(&log, Err(fault.clone())));
             }
         }
-        self.topics.report_created(&created);
+        self.topics.report_created(&creations);
         due
     }
 

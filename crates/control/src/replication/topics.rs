@@ -24,8 +24,18 @@ use tokio::{
 
 /// Topics whose settings are read with one request.
 pub(super) const SETTINGS_ROUND: usize = 100;
+/// The settings of more new topics are read together before their copies are created.
+const CREATED_APART: usize = 10;
 /// One pass stores a ledger, and the next one writes. The copier of another standby can come between them.
 const PASSES: usize = 4;
+
+/// The topics that one round of the survey creates.
+#[derive(Default)]
+pub(super) struct Creations {
+    /// What was read ahead on the active cluster. The settings are compared again before a copy begins.
+    sources: BTreeMap<Arc<str>, Observed>,
+    created: Vec<Arc<str>>,
+}
 
 /// What the copier needs to know of a topic.
 #[derive(Clone, Copy)]
@@ -92,16 +102,30 @@ impl Topics {
 
     /// Creates the topic or the partitions that the standby lacks.
     pub(super) async fn create(&mut self, topic: &Arc<str>) -> Result<(), Fault> {
-        let mut created = Vec::new();
-        self.create_among(topic, &mut created).await?;
-        self.report_created(&created);
+        let mut creations = Creations::default();
+        self.create_among(topic, &mut creations).await?;
+        self.report_created(&creations);
         Ok(())
     }
 
+    /// Prepares the creation of those of these topics that the standby lacks. Each then takes one round trip.
+    pub(super) async fn read_ahead(&mut self, topics: impl Iterator<Item = &Arc<str>>) -> Creations {
+        let (copies, mut creations) = (self.target.side.cluster.topology.load(), Creations::default());
+        let missing = Vec::from_iter(topics.filter(|topic| !copies.topics.contains_key(*topic)).cloned());
+        let stored = self.link.view().topics.clone();
+        for some in missing.chunks(SETTINGS_ROUND).filter(|some| some.len() > CREATED_APART) {
+            let mut read = observe::topics(&mut self.source, some, &stored).await;
+            creations
+                .sources
+                .extend(some.iter().filter_map(|topic| Some((topic.clone(), read.take(topic).ok()?))));
+        }
+        creations
+    }
+
     /// Logs one line for all of them.
-    pub(super) fn report_created(&self, topics: &[Arc<str>]) {
-        let (cluster, count) = (&*self.target.side.cluster.name, topics.len());
-        match topics {
+    pub(super) fn report_created(&self, Creations { created, .. }: &Creations) {
+        let (cluster, count) = (&*self.target.side.cluster.name, created.len());
+        match created.as_slice() {
             [] => {}
             [name] => tracing::info!(cluster, "topic {name} was created for its copy"),
             [first, .., last] => {
@@ -113,11 +137,11 @@ impl Topics {
         }
     }
 
-    /// Like [`create`](Self::create), but it adds a new topic to `created` and does not log it.
+    /// Like [`create`](Self::create), but it adds a new topic to `creations` and does not log it.
     pub(super) async fn create_among(
         &mut self,
         topic: &Arc<str>,
-        created: &mut Vec<Arc<str>>,
+        creations: &mut Creations,
     ) -> Result<(), Fault> {
         let [wanted, found] = [&self.source, &self.target]
             .map(|of| of.side.cluster.topology.load().topics.get(topic).map_or(0, |of| of.partitions.len()));
@@ -134,10 +158,13 @@ impl Topics {
                 self.target.side.cluster.name
             )));
         }
-        let source = observe::topics(&mut self.source, from_ref(topic), &stored).await.take(topic)?;
+        let source = match creations.sources.remove(topic) {
+            Some(source) => source,
+            None => observe::topics(&mut self.source, from_ref(topic), &stored).await.take(topic)?,
+        };
         let ledger = decide(ledger(&stored, topic)?.as_ref(), &source, None, Refused::default()).ledger;
         write::create(&mut self.target, topic, [wanted, source.replicas], &ledger).await?;
-        created.push(topic.clone());
+        creations.created.push(topic.clone());
         Ok(())
     }
 

@@ -11,7 +11,7 @@ use pointsman_core::{
     Now, TopicPartition,
     cluster::LogOffsets,
     limits::{COPY_READY_COMMITS, COPY_READY_LAG},
-    log::{Log, Logs, Stage},
+    log::{Log, Logs, Stage, standby::Flaw},
     observe::replication::{CopyProgress, TopicCopy},
 };
 use std::{
@@ -23,6 +23,8 @@ use std::{
 
 /// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
 const MARKS: usize = 32;
+/// A topic that is far from ready is measured again after so long for each partition of the copy, unless its inputs change.
+const PARTITION_PAUSE: Duration = Duration::from_micros(100);
 
 /// The last measurement.
 #[derive(Default)]
@@ -51,6 +53,8 @@ struct Reading {
     marks: BTreeMap<i32, Marks>,
     /// Only other inputs can change it: no partition is behind, needs an operator, or has a span on a third cluster.
     is_lasting: bool,
+    /// When it was taken.
+    at: Now,
 }
 
 /// The ends of a log that its copy has not reached, each with the time at which the first record after the former one was seen.
@@ -61,16 +65,26 @@ impl Meter {
     pub(super) fn measure(&mut self, link: &Link) -> CopyProgress {
         let (now, before) = (link.now(), replace(&mut self.inputs, Inputs::of(link)));
         let (mut readings, inputs) = (take(&mut self.topics), &self.inputs);
+        let pause = link.for_all_partitions(PARTITION_PAUSE).saturating_sub(super::INTERVAL);
         for topic in inputs.revisions.keys() {
             let is_unaudited = link.partitions().is_unaudited(topic);
             let common = Common { is_unaudited, ..Common::of(link, topic) };
             let reading = match readings.remove(topic) {
-                Some(last) if last.holds(common) && inputs.agree(&before, topic) => last,
+                Some(last)
+                    if last.holds(common, now.saturating_sub(pause)) && inputs.agree(&before, topic) =>
+                {
+                    last
+                }
                 last => {
                     let marks = last.map(|last| last.marks).unwrap_or_default();
                     Reading::new(link, inputs, (topic, common), marks)
                 }
             };
+            let has_place = |log: &Log| log.places(link.target.id).is_some();
+            if reading.copy.lag_records > 0 && inputs.logs.of(topic).unwrap_or_default().iter().any(has_place)
+            {
+                link.target.cluster.ends.note_lively(topic);
+            }
             if reading.copy.partitions > 0 {
                 self.topics.insert(topic.clone(), reading);
             }
@@ -126,7 +140,7 @@ impl Reading {
         let end = inputs.ends[0].in_topic(topic);
         let copy = TopicCopy { topic: topic.clone(), ..TopicCopy::default() };
         let (mut reading, mut alarm) =
-            (Self { common, copy, is_ready: true, marks, is_lasting: false }, None);
+            (Self { common, copy, is_ready: true, marks, is_lasting: false, at: now }, None);
         link.table.review_topic(topic, now, |key @ &(_, index), partition| {
             let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
             let mut standing =
@@ -165,9 +179,6 @@ impl Reading {
         }
         // The topic may have been created again, with fewer partitions.
         reading.marks.retain(|index, _| index.unsigned_abs() < reading.copy.partitions);
-        if reading.copy.lag_records > 0 {
-            link.target.cluster.ends.note_lively(topic);
-        }
         reading.is_lasting = reading.marks.is_empty()
             && reading.copy.stopped_partitions == 0
             && !logs.iter().any(Log::is_scattered);
@@ -182,13 +193,14 @@ impl Reading {
         Duration::ZERO
     }
 
-    /// Whether the same inputs would give it again.
-    fn holds(&self, common: Common) -> bool {
+    /// Whether the same inputs would give it again, or it is far from ready and was taken after `since`.
+    fn holds(&self, common: Common, since: Now) -> bool {
         let essence = |Common { is_same_topic, unapplied, is_unaudited, commits_age }| {
             let has_commits = commits_age.is_some_and(|age| age <= COPY_READY_COMMITS);
             (is_same_topic, unapplied, is_unaudited, has_commits)
         };
-        self.is_lasting && essence(self.common) == essence(common)
+        let is_far = matches!(self.copy.flaw, Some(Flaw::Rejoining | Flaw::FirstCopy));
+        (self.is_lasting || (is_far && self.at > since)) && essence(self.common) == essence(common)
     }
 }
 

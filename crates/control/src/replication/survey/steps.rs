@@ -177,7 +177,7 @@ fn check_mark(link: &Link, Subject { key, facts, before, .. }: &Subject, step: &
         _ => return,
     };
     if let Some((synchronous, marks)) = link.synchronous.as_ref().filter(|_| proved < before.mark) {
-        marks.forget(|(partition, _)| partition == key);
+        marks.forget_partition(key, None);
         let why =
             format!("partition {} of topic {}: the clusters differ from offset {proved} on", key.1, key.0);
         (link.around.ask)(Request::Vote(

@@ -267,7 +267,7 @@ impl Standby {
                         found.insert(log, Source::Stable(stable));
                     }
                     Err(CallError::Code { code: OFFSET_OUT_OF_RANGE, .. }) => {
-                        self.marks.forget(|of| of.0 == log);
+                        self.marks.forget_partition(&log, None);
                     }
                     Err(error) if link.source.fault(&error).is_lasting() => {
                         found.insert(log, Source::Refuses);

@@ -20,6 +20,8 @@ use tokio::time::{sleep, timeout};
 
 /// The pause while a partition has no place or no leader, and the longest wait of a Fetch: further partitions join only after it.
 const PAUSE: Duration = Duration::from_millis(25);
+/// A turn visits all needs, and a standby that joins has one for each partition.
+const PAUSE_PER_NEED: Duration = Duration::from_micros(5);
 /// For each partition, and in all. Only headers matter, but a broker sends no batch without its records.
 const BYTES: [i32; 2] = [1 << 20, 8 << 20];
 
@@ -41,7 +43,7 @@ pub(super) async fn run(standby: Standby) {
             let owner = link.partitions().get(log).map(|of| of.owner);
             match (owner, link.target.leader(log)) {
                 _ if link.source.leader(log).is_err() => (link.source.look_up)(from_ref(&log.0)),
-                _ if !standby.is_current(of) => marks.forget(|known| known == of),
+                _ if !standby.is_current(of) => marks.forget_partition(log, Some(of.1)),
                 (Some(Owner::Lane), _) => continue,
                 (Some(Owner::Peer), Ok(node)) if nodes.insert(node) => {
                     let watcher = Watcher {
@@ -66,7 +68,8 @@ pub(super) async fn run(standby: Standby) {
         let is_first = |of: &PartitionId| !wanted.contains_key(of) && marks.copied(of) < 0;
         let first_write =
             until(|waker| marks.has_news(&mut seen, waker) && marks.wanted().keys().any(is_first));
-        let _ = timeout(PAUSE, first_write).await;
+        let pause = PAUSE_PER_NEED.saturating_mul(wanted.len().try_into().unwrap_or(u32::MAX));
+        let _ = timeout(pause.max(PAUSE), first_write).await;
     }
 }
 

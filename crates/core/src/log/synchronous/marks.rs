@@ -4,7 +4,7 @@ use crate::{TopicPartition, log::journal::Note};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
-    ops::Range,
+    ops::{Range, RangeBounds, RangeInclusive},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::Waker,
 };
@@ -23,6 +23,10 @@ pub struct Need {
     /// A writer waits. Readers wait out an open transaction, so for them that is no reason to go on without the standby.
     pub is_write: bool,
 }
+
+/// The place of an unmet need in one list, and the [losses](Marks::losses) when all of that list were last noted.
+#[derive(Debug, Default)]
+pub struct Obstacle(Mutex<Option<(usize, u64)>>);
 
 /// The highest numbers that answers have waited for; −1: none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,7 +90,7 @@ struct Table {
     vouched: Option<BTreeMap<PartitionId, (i64, i32)>>,
     /// Grows with each request that a task of the copier has to act on.
     news: u64,
-    /// Grows each time that marks are forgotten.
+    /// Grows each time that marks or needs are forgotten.
     losses: u64,
     listeners: Vec<Waker>,
 }
@@ -113,6 +117,27 @@ struct Waiting {
 }
 
 impl Marks {
+    /// Whether all needs are [met](Self::meets) that count. While the `obstacle` of the last call stands, the others are not visited:
+    /// each arriving mark wakes the task, so the time would grow with the square of their number.
+    pub fn meets_all(
+        &self,
+        needs: &[Need],
+        counts: impl Fn(&Need) -> bool,
+        obstacle: &Obstacle,
+        waker: Option<&Waker>,
+    ) -> bool {
+        let is_unmet = |at: &usize| counts(&needs[*at]) && !self.meets(&needs[*at], waker);
+        let (losses, mut known) = (self.losses(), lock(&obstacle.0));
+        if known.is_some_and(|(at, losses_then)| losses_then == losses && is_unmet(&at)) {
+            return false;
+        }
+        // Each unmet one has to be noted.
+        let last = (0..needs.len()).filter(is_unmet).max();
+        // Without a waker, nobody would learn that one of the others is forgotten.
+        *known = last.filter(|_| waker.is_some()).map(|at| (at, losses));
+        last.is_none()
+    }
+
     /// Whether a need is met. Otherwise it is noted, and `waker` is woken when it may be.
     pub fn meets(&self, need: &Need, waker: Option<&Waker>) -> bool {
         let mut table = lock(&self.0);
@@ -205,8 +230,7 @@ impl Marks {
     /// No lane of this instance has the partition any more.
     pub fn release(&self, partition: &TopicPartition) {
         let mut table = lock(&self.0);
-        let all = (partition.clone(), Uuid::nil())..=(partition.clone(), Uuid::max());
-        table.copied.range_mut(all).for_each(|(_, mark)| mark.is_local = false);
+        table.copied.range_mut(with_any_id(partition)).for_each(|(_, mark)| mark.is_local = false);
         table.announce();
     }
 
@@ -216,17 +240,16 @@ impl Marks {
     }
 
     /// Forgets the marks and the needs of some partitions. Whoever still waits is woken, and asks again.
-    pub fn forget(&self, mut is_stale: impl FnMut(&PartitionId) -> bool) {
-        let mut table = lock(&self.0);
-        let before = table.copied.len();
-        table.copied.retain(|of, _| !is_stale(of));
-        table.losses += u64::from(table.copied.len() < before);
-        table.vouched.iter_mut().for_each(|all| all.retain(|of, _| !is_stale(of)));
-        let ended = table.waiting.extract_if(.., |of, _| is_stale(of));
-        ended.flat_map(|(_, waiting)| waiting.tasks).for_each(|(_, task)| task.wake());
+    pub fn forget(&self, is_stale: impl FnMut(&PartitionId) -> bool) {
+        lock(&self.0).forget(.., is_stale);
     }
 
-    /// Grows each time that [`forget`](Self::forget) removes a mark.
+    /// The same for one partition, without a visit of the others. `id`: only for this identity of its topic.
+    pub fn forget_partition(&self, partition: &TopicPartition, id: Option<Uuid>) {
+        lock(&self.0).forget(with_any_id(partition), |of| id.is_none_or(|id| of.1 == id));
+    }
+
+    /// Grows each time that a mark or a need is [forgotten](Self::forget).
     pub fn losses(&self) -> u64 {
         lock(&self.0).losses
     }
@@ -310,6 +333,20 @@ impl Table {
         Some(Mark { number: rest.map_or(copy.number, |rest| rest.numbers.end), ..copy })
     }
 
+    fn forget(
+        &mut self,
+        range: impl RangeBounds<PartitionId> + Clone,
+        mut is_stale: impl FnMut(&PartitionId) -> bool,
+    ) {
+        let marks = self.copied.extract_if(range.clone(), |of, _| is_stale(of)).count();
+        if let Some(vouched) = &mut self.vouched {
+            vouched.extract_if(range.clone(), |of, _| is_stale(of)).for_each(drop);
+        }
+        let ended = Vec::from_iter(self.waiting.extract_if(range, |of, _| is_stale(of)));
+        self.losses += u64::from(marks + ended.len() > 0);
+        ended.into_iter().flat_map(|(_, waiting)| waiting.tasks).for_each(|(_, task)| task.wake());
+    }
+
     /// Prunes only a list that has doubled. Otherwise the time for errands that wait together would grow with their square.
     fn add_errand(&mut self, errand: &Arc<Errand>) {
         if self.errands.len() >= 2 * self.errands_kept {
@@ -357,6 +394,10 @@ impl Errand {
     }
 }
 
+fn with_any_id(partition: &TopicPartition) -> RangeInclusive<PartitionId> {
+    (partition.clone(), Uuid::nil())..=(partition.clone(), Uuid::max())
+}
+
 fn open_errands(all: &[Weak<Errand>]) -> Vec<Arc<Errand>> {
     all.iter().filter_map(Weak::upgrade).filter(|errand| !errand.is_done(None)).collect()
 }
@@ -395,6 +436,44 @@ mod tests {
 
         assert!(visits <= 4 * waiting.len(), "{visits}");
         assert!(marks.errands().iter().map(Arc::as_ptr).eq(waiting.iter().map(Arc::as_ptr)));
+    }
+
+    fn needs(count: i32) -> Vec<Need> {
+        let need = |index| Need { of: (("orders".into(), index), Uuid::nil()), number: 1, is_write: true };
+        (0..count).map(need).collect()
+    }
+
+    #[test]
+    fn needs_that_wait_together_are_visited_a_constant_number_of_times() {
+        let (marks, needs, obstacle) = (Marks::default(), needs(1_000), Obstacle::default());
+        let visits = std::cell::Cell::new(0);
+        let counts = |_: &Need| visits.replace(visits.get() + 1) < usize::MAX;
+
+        for need in &needs {
+            assert!(!marks.meets_all(&needs, counts, &obstacle, Some(Waker::noop())));
+            marks.set(&need.of, 1, true);
+        }
+
+        assert!(marks.meets_all(&needs, counts, &obstacle, None));
+        assert_eq!(visits.get(), 3 * needs.len());
+    }
+
+    #[test]
+    fn a_need_that_is_forgotten_while_another_holds_up_its_list_is_noted_again() {
+        let (marks, needs, obstacle) = (Marks::default(), needs(3), Obstacle::default());
+        let wanted = || {
+            assert!(!marks.meets_all(&needs, |_| true, &obstacle, Some(Waker::noop())));
+            Vec::from_iter(marks.wanted().into_keys().map(|((_, index), _)| index))
+        };
+        marks.set(&needs[0].of, 1, true);
+        assert_eq!(wanted(), [1, 2]);
+
+        marks.forget_partition(&needs[1].of.0, None);
+        assert_eq!(wanted(), [1, 2]);
+        marks.forget_partition(&needs[0].of.0, Some(Uuid::max()));
+        assert_eq!(wanted(), [1, 2]);
+        marks.forget_partition(&needs[0].of.0, Some(Uuid::nil()));
+        assert_eq!(wanted(), [0, 1, 2]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ mod transactional;
 
 pub use clients::KnownClients;
 pub use delegation::{Delegation, Helper, Letter};
-pub use marks::{Errand, Job, Journaled, Marks, Need, PartitionId, Wanted};
+pub use marks::{Errand, Job, Journaled, Marks, Need, Obstacle, PartitionId, Wanted};
 pub use membership::{Input, Membership, TopicInput, Transition};
 pub use recent::RecentBatches;
 pub use transactional::TransactionalTopics;
