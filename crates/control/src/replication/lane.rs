@@ -39,9 +39,11 @@ use std::{
 };
 use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::timeout};
 
-/// Time between two checks of all idle partitions, unless a topology changes. A synchronous lane also checks each one as soon as the
-/// outcome can differ.
+/// Time between two checks of all idle partitions, unless a topology changes. Each one is also checked as soon as a poll finds other
+/// offsets, and in a synchronous lane as soon as the outcome can differ.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
+/// In a first copy the grounds change all the time. So such checks are apart by so long for each partition of the copy, unless one is urgent.
+const IDLE_PAUSE_PER_PARTITION: Duration = Duration::from_micros(100);
 /// More compressed bytes are packed on a thread of their own, so that no other lane waits for a codec.
 const PACKED_INLINE: usize = 128 << 10;
 /// A partition that returns so many bytes from one Fetch has a backlog.
@@ -76,13 +78,15 @@ struct Lane {
     is_behind: bool,
     /// Those that it leaves out of its busy Fetch.
     idle: BTreeMap<TopicPartition, Copying>,
-    /// The reads of the ends that they were compared with, and when they are checked next.
+    /// The reads of the ends that they were compared with.
     idle_compared: i64,
-    idle_due: Now,
-    /// In a synchronous lane: those of their last check.
+    /// When all of them were last checked, and whether anything has changed since.
+    idle_checked: (Now, bool),
+    /// In a synchronous lane: those of the last check.
     idle_grounds: Option<Grounds>,
-    /// The changes of first offsets before that check.
+    /// The changes of first offsets before that check, and the standby's last poll.
     idle_starts: u64,
+    idle_polled: Option<Now>,
     /// [`Marks::losses`](pointsman_core::log::synchronous::Marks::losses) when their marks were last looked at.
     lost_marks: u64,
     /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
@@ -125,9 +129,10 @@ impl Lanes {
             is_behind: false,
             idle: BTreeMap::new(),
             idle_compared: 0,
-            idle_due: Now::ZERO,
+            idle_checked: (Now::ZERO, true),
             idle_grounds: None,
             idle_starts: 0,
+            idle_polled: None,
             lost_marks: 0,
             checked: Default::default(),
             published: Default::default(),
@@ -322,14 +327,18 @@ impl Lane {
         let own = link.around.transactional.revision() + link.urgent_checks.load(Ordering::Relaxed);
         let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
         let published = Arc::downgrade(&link.view().published);
-        let is_same = revisions == self.checked.0 && published.ptr_eq(&self.published);
-        self.published = published;
+        let polled = if self.idle.is_empty() { self.idle_polled } else { link.target.cluster.ends.polled() };
+        let is_same =
+            revisions == self.checked.0 && published.ptr_eq(&self.published) && polled == self.idle_polled;
+        (self.published, self.idle_polled) = (published, polled);
         if is_same && link.now() < self.checked.1 && holder.id == link.source.id {
             return;
         }
         let grounds = (self.kind.is_synchronous && !self.idle.is_empty()).then(|| Grounds::of(link));
-        let checks_idle =
-            grounds != self.idle_grounds || revisions != self.checked.0 || link.now() >= self.idle_due;
+        self.idle_checked.1 |= grounds != self.idle_grounds || revisions != self.checked.0;
+        let pause = link.for_all_partitions(IDLE_PAUSE_PER_PARTITION).saturating_sub(OFFSETS_INTERVAL);
+        let pause = if self.idle_checked.1 { pause.min(IDLE_CHECK) } else { IDLE_CHECK };
+        let checks_idle = own != self.checked.0.1 || link.now() >= self.idle_checked.0 + pause;
         self.idle_grounds = grounds;
         self.checked = (revisions, link.now() + OFFSETS_INTERVAL);
         let view = link.view();
@@ -370,25 +379,21 @@ impl Lane {
             stays
         };
         self.partitions.retain(stays);
-        if self.kind.is_synchronous {
-            let (starts, mut count) = (copying::start_changes(link, &view), 0);
-            let has_same_starts = std::mem::replace(&mut self.idle_starts, starts) == starts;
-            self.idle.retain(|log, of| {
-                if !checks_idle && of.is_as_checked(link, &view, log, has_same_starts) {
-                    return true;
-                }
-                count += 1;
-                of.note_check(link, &view, log);
-                stays(log, of)
-            });
-            if count > 0 {
-                tracing::trace!(cluster = &*link.target.cluster.name, "{count} idle partitions were checked");
+        let (starts, mut count) = (copying::start_changes(link, &view), 0);
+        let has_same_starts = std::mem::replace(&mut self.idle_starts, starts) == starts;
+        self.idle.retain(|log, of| {
+            if !checks_idle && of.is_as_checked(link, &view, log, has_same_starts) {
+                return true;
             }
-        } else if checks_idle {
-            self.idle.retain(stays);
+            count += 1;
+            of.note_check(link, &view, log);
+            stays(log, of)
+        });
+        if count > 0 {
+            tracing::trace!(cluster = &*link.target.cluster.name, "{count} idle partitions were checked");
         }
         if checks_idle {
-            self.idle_due = link.now() + IDLE_CHECK;
+            self.idle_checked = (link.now(), false);
         }
     }
 

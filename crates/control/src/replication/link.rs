@@ -211,6 +211,7 @@ pub(super) struct Link {
     pub(super) restart_at: OnceLock<Now>,
     /// Until when the bytes so far have used up the rate.
     paced: Mutex<Now>,
+    _polls: pointsman_core::cluster::CopyTarget,
 }
 
 impl Link {
@@ -240,6 +241,7 @@ impl Link {
             shares_copied: watch::Sender::default(),
             policies: Mutex::default(),
             restart_at: OnceLock::new(),
+            _polls: target.cluster.ends.add_copier(),
             source,
             target,
             around,

@@ -3,7 +3,8 @@
 //!
 //! It has its own connections, and does not affect the health of brokers. Each broker has one request in flight at
 //! most. If a broker leads many partitions, each poll covers the next [`OFFSETS_POLL`] of them, and as many of the lively ones.
-//! On a large cluster with replication, a poll that nobody waits for covers at most half of them.
+//! On a large cluster with replication, a poll that nobody waits for covers at most half of them. First offsets are polled more slowly,
+//! except on a standby.
 
 mod final_ends;
 mod policies;
@@ -38,9 +39,9 @@ use tokio::{
     time::{Instant, sleep_until, timeout},
 };
 
-/// Number of first offsets in a poll. They change slowly.
+/// Number of first offsets in a poll, unless one of them can show a loss of copies. They change slowly.
 const STARTS_POLL: usize = OFFSETS_POLL / 10;
-/// Polls that a sweep of a large cluster takes at least. Readiness has to notice a direct write to a standby within 4 s.
+/// Polls that a sweep of a large cluster takes at least. Readiness has to notice a direct write or deletion on a standby within 4 s.
 const LARGE_SWEEP: usize = 2;
 /// The ends of no earlier round count for a switch.
 const STEADY_ROUNDS: usize = 16;
@@ -140,10 +141,16 @@ struct Answer {
 }
 
 impl Broker {
-    fn next_question(&mut self, least_sweep: usize, lively: &BTreeSet<Arc<str>>) -> Question {
-        let many = self.logs.len().div_ceil(least_sweep).min(OFFSETS_POLL);
-        let ends = turn(&mut self.next_end, self.logs.len(), many);
-        let starts = turn(&mut self.next_start, self.logs.len(), STARTS_POLL);
+    fn next_question(
+        &mut self,
+        least_sweep: usize,
+        has_copies: bool,
+        lively: &BTreeSet<Arc<str>>,
+    ) -> Question {
+        let part = |sweep| self.logs.len().div_ceil(sweep).min(OFFSETS_POLL);
+        let many_starts = if has_copies { part(LARGE_SWEEP).max(STARTS_POLL) } else { STARTS_POLL };
+        let ends = turn(&mut self.next_end, self.logs.len(), part(least_sweep));
+        let starts = turn(&mut self.next_start, self.logs.len(), many_starts);
         let left_out = [&self.logs[..ends.start], &self.logs[ends.end..]];
         let topics = left_out.into_iter().flat_map(|logs| logs.chunk_by(|a, b| a.0 == b.0));
         let mut lively = Vec::from_iter(topics.filter(|logs| lively.contains(&logs[0].0)).flatten());
@@ -275,7 +282,7 @@ impl Task {
         let mut asked = JoinSet::new();
         for (node, broker) in &mut self.brokers {
             let (node, address) = (*node, broker.address.clone());
-            let question = broker.next_question(least_sweep, &lively);
+            let question = broker.next_question(least_sweep, self.ends.has_copies(), &lively);
             let kept = self.kept.remove(&node).map(|(_, connection)| connection);
             let dialer = self.dialer.clone();
             asked.spawn(async move {
@@ -288,7 +295,9 @@ impl Task {
                     }
                     ask(&address, &dialer, None, &question).await
                 };
-                let mut answer = timeout(OFFSETS_INTERVAL, answer).await;
+                // Many first offsets take as long as the ends.
+                let deadline = OFFSETS_INTERVAL * if question.starts.len() > STARTS_POLL { 2 } else { 1 };
+                let mut answer = timeout(deadline, answer).await;
                 if let Ok(Ok(answer)) = &mut answer {
                     answer.add_lively(&question.lively).await;
                 }
@@ -308,7 +317,7 @@ impl Task {
                     self.kept.extend(connection.map(|connection| (node, (address, connection))));
                 }
                 Ok(Err(error)) => tracing::debug!(broker = %address, "no end offsets: {error}"),
-                Err(_) => tracing::debug!(broker = %address, "no end offsets within {OFFSETS_INTERVAL:?}"),
+                Err(_) => tracing::debug!(broker = %address, "no end offsets in time"),
             }
         }
         self.ends.end_round((begun, reads), self.clock.now());
@@ -383,9 +392,21 @@ mod tests {
         ends.note_batch(Some((&written, 0)), 1);
         ends.note_lively(&behind);
 
-        let further = [(); 3].map(|()| broker.next_question(1, &ends.take_lively()).lively);
+        let further = [(); 3].map(|()| broker.next_question(1, false, &ends.take_lively()).lively);
 
         assert_eq!(further, [vec![(written.clone(), 0), (behind, 0)], vec![], vec![(written, 0)]]);
+    }
+
+    #[test]
+    fn two_polls_have_all_first_offsets_only_where_they_can_show_a_loss_of_copies() {
+        let logs = (0..).take(OFFSETS_POLL).map(|index| ("orders".into(), index)).collect();
+        let address = "127.0.0.1:1".parse().expect("an address");
+        let mut broker = Broker { address, logs, next_end: 0, next_start: 0, next_lively: 0 };
+
+        let starts = [true, true, false]
+            .map(|has_copies| broker.next_question(1, has_copies, &BTreeSet::new()).starts);
+
+        assert_eq!(starts, [0..OFFSETS_POLL / 2, OFFSETS_POLL / 2..OFFSETS_POLL, 0..STARTS_POLL]);
     }
 
     #[tokio::test]

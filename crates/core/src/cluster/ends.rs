@@ -18,6 +18,15 @@ const ROUNDS: usize = 64;
 pub struct LogEndOffsets {
     known: Mutex<Known>,
     tracks_all: AtomicBool,
+    /// Each copier that writes to the cluster has a clone.
+    copiers: Arc<()>,
+}
+
+/// A cluster [has copies](LogEndOffsets::has_copies) for as long as this is kept.
+#[derive(Debug)]
+#[must_use]
+pub struct CopyTarget {
+    _count: Arc<()>,
 }
 
 #[derive(Debug, Default)]
@@ -71,6 +80,16 @@ impl LogEndOffsets {
     /// From now on it does.
     pub fn track_all(&self) {
         self.tracks_all.store(true, Relaxed);
+    }
+
+    /// Whether a copier of this instance writes to the cluster. A new first offset may then be a loss of copies.
+    pub fn has_copies(&self) -> bool {
+        Arc::strong_count(&self.copiers) > 1
+    }
+
+    /// From now on one does.
+    pub fn add_copier(&self) -> CopyTarget {
+        CopyTarget { _count: self.copiers.clone() }
     }
 
     /// Takes end offsets in. An offset below 0 is none.

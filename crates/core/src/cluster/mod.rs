@@ -16,7 +16,7 @@ mod peer;
 mod policies;
 pub mod topology;
 
-pub use ends::LogEndOffsets;
+pub use ends::{CopyTarget, LogEndOffsets};
 pub use growth::Growth;
 pub use landmark::Landmark;
 pub use log_offsets::LogOffsets;

@@ -32,7 +32,7 @@ pub(in crate::replication) struct Copying {
     pub(in crate::replication) active_at: Now,
     /// From then on it may leave the busy Fetch.
     pub(in crate::replication) idle_at: Now,
-    /// While it is idle in a synchronous lane: its first offsets on all clusters before its last check. `None`: a check is due.
+    /// While it is idle: its first offsets on all clusters before its last check. `None`: a check is due.
     pub(in crate::replication) checked_starts: Option<Vec<Option<i64>>>,
     /// Answers may wait for it.
     pub(in crate::replication) is_synchronous: bool,

@@ -152,6 +152,14 @@ impl Lane {
         if let Some((log, mut copying)) = self.idle.remove_entry(log) {
             copying.idle_at = self.link.now() + FIRST_IDLE_AFTER;
             self.partitions.insert(log, copying);
+            self.check_woken();
+        }
+    }
+
+    /// A woken partition may have missed a check, which it needs before it is copied.
+    fn check_woken(&mut self) {
+        if self.idle_checked.1 || !self.is_synchronous() {
+            self.checked.1 = Now::ZERO;
         }
     }
 
@@ -197,12 +205,11 @@ impl Lane {
             self.link.advance(&log, copying.cursor);
             self.idle.insert(log, Copying { checked_starts: None, ..copying });
         }
-        if !self.is_synchronous() {
-            // Its idle partitions are checked less often than the others.
-            self.checked.1 = now;
-        }
         if !self.idle.is_empty() && (!self.is_synchronous() || link.timeout() < BEARS_HALF_POLLS) {
             ends.note_awaited();
+        }
+        if has_missed_records {
+            self.check_woken();
         }
     }
 
@@ -215,6 +222,7 @@ impl Lane {
         if replace(&mut self.lost_marks, losses) != losses {
             // They are idle again as soon as they have it.
             self.partitions.extend(self.idle.extract_if(.., |log, of| of.lacks_mark(&self.link, log)));
+            self.check_woken();
         }
     }
 }
