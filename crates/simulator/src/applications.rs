@@ -45,7 +45,7 @@ const FETCH_WAIT: Duration = Duration::from_secs(2);
 /// How many latencies a burst of records lasts.
 const BURST: u32 = 60;
 /// The name of the header with a record's id.
-const ID: &str = "@id";
+pub(crate) const ID: &str = "@id";
 
 pub(crate) struct Applications {
     setup: Setup,

@@ -8,7 +8,9 @@ use crate::{
     applications::READERS,
     change::{At, Change, LONG, SHORT},
     plan::{self, Ending, Event, Fault, Impairment, Plant, Step},
+    quiet_damage,
     setup::{self, CleanCopies, Setup, Synchronous},
+    stage::Stage,
     synchronous::{self, Script},
     variety::Variety,
 };
@@ -21,7 +23,12 @@ pub(crate) struct Case {
     steps: &'static [Step],
     /// A lean day has it in place of steps.
     pub(crate) script: Option<fn() -> Script>,
+    /// So has a day without applications.
+    pub(crate) day: Option<Day>,
 }
+
+/// It ends at its first fault.
+pub(crate) type Day = fn(&mut Stage) -> Result<(), String>;
 
 const QUIET: Step = Step::of(Event::Quiet);
 const SWITCH: Step = Step::of(plan::SWITCH);
@@ -287,6 +294,11 @@ const WORLD: &[Case] = &[
         &[SWITCH.pause(1_100), SWITCH, change(Change::DeepElection)],
     ),
     case("unclean-election-on-a-standby", world, &[change(Change::UncleanElection(At::Standby)), DESTROY]),
+    own(
+        "quiet-copies-are-damaged",
+        |usual| Setup { brokers: 1, prefix: "", ..world(usual) },
+        quiet_damage::play,
+    ),
     case("fetch-quota", world, &[change(Change::Quota(At::Active, Duration::from_secs(10))), DESTROY]),
 ];
 
@@ -375,11 +387,15 @@ impl Case {
 }
 
 const fn case(name: &'static str, setup: fn(Setup) -> Setup, steps: &'static [Step]) -> Case {
-    Case { name, setup, steps, script: None }
+    Case { name, setup, steps, script: None, day: None }
 }
 
 pub(crate) const fn lean(name: &'static str, setup: fn(Setup) -> Setup, script: fn() -> Script) -> Case {
-    Case { name, setup, steps: &[], script: Some(script) }
+    Case { script: Some(script), ..case(name, setup, &[]) }
+}
+
+const fn own(name: &'static str, setup: fn(Setup) -> Setup, day: Day) -> Case {
+    Case { day: Some(day), ..case(name, setup, &[]) }
 }
 
 fn plain(usual: Setup) -> Setup {

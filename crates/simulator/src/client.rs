@@ -2,6 +2,7 @@
 
 use crate::{
     applications::{client, error_code},
+    machine::Task,
     setup::PARTITIONS,
     stage::Stage,
 };
@@ -14,8 +15,8 @@ use pointsman_sandbox::client::{
 use pointsman_wire::{ApiKey, Struct, Value, batch::TRANSACTIONAL, builder::restamp};
 
 const PROCESS: &str = "clients";
-const GROUP: &str = "billing";
-const TRANSACTIONAL_ID: &str = "writer";
+pub(crate) const GROUP: &str = "billing";
+pub(crate) const TRANSACTIONAL_ID: &str = "writer";
 const KEYS: usize = 5;
 const TOPIC_RESOURCE: i8 = 2;
 const TRANSACTION_KEY: i8 = 1;
@@ -166,24 +167,34 @@ impl Client<'_> {
     }
 
     /// Asks any server, until one answers without an error.
-    fn call(&mut self, (key, version): (ApiKey, i16), request: &Struct) -> Result<Struct, String> {
+    pub(crate) fn call(&mut self, api: (ApiKey, i16), request: &Struct) -> Result<Struct, String> {
         let servers = &self.servers;
         self.stage.poll(|stage| {
-            let (server, request) = (servers[stage.rng.below(servers.len())].clone(), request.clone());
-            let mut answer = stage.machine.spawn(PROCESS, async move {
-                let config = client(vec![server.clone()], PROCESS);
-                let answer = async {
-                    Connection::open(&server, &config).await?.call_up_to(key.0, version, &request).await
-                };
-                answer.await.map_err(|error| error.to_string())
-            });
+            let mut answer = Client { stage, servers: servers.clone() }.send(api, request);
             let answer = stage.answer(&mut answer)?;
-            error_code(&answer).map_or(Ok(answer), |code| Err(format!("API {} has error {code}", key.0)))
+            error_code(&answer).map_or(Ok(answer), |code| Err(format!("API {} has error {code}", api.0.0)))
+        })
+    }
+
+    /// Asks any server once.
+    pub(crate) fn send(
+        &mut self,
+        (key, version): (ApiKey, i16),
+        request: &Struct,
+    ) -> Task<Result<Struct, String>> {
+        let (server, request) =
+            (self.servers[self.stage.rng.below(self.servers.len())].clone(), request.clone());
+        self.stage.machine.spawn(PROCESS, async move {
+            let config = client(vec![server.clone()], PROCESS);
+            let answer = async {
+                Connection::open(&server, &config).await?.call_up_to(key.0, version, &request).await
+            };
+            answer.await.map_err(|error| error.to_string())
         })
     }
 }
 
-fn named(topic: &str) -> Struct {
+pub(crate) fn named(topic: &str) -> Struct {
     Struct::new().with("Name", topic)
 }
 

@@ -1,14 +1,7 @@
 //! A day of transactions whose records are older than the retention. They live on by the time of their markers, and must do so in every copy.
 
-use crate::{
-    client::Client,
-    requests::Request,
-    setup::{PARTITIONS, Setup},
-    stage::Stage,
-    sys,
-};
-use pointsman_testkit::rng::Rng;
-use std::{mem::ManuallyDrop, time::Duration};
+use crate::{client::Client, requests::Request, setup::PARTITIONS, stage::Stage};
+use std::time::Duration;
 
 const TOPIC: &str = "orders";
 /// It outlasts the day.
@@ -21,23 +14,19 @@ const EXPIRY: Duration = Duration::from_secs(10);
 /// The offset and the value of each record, by partition.
 type Records = Vec<Vec<(i64, String)>>;
 
-/// Returns a summary. Each fault ends the day.
-pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), String> {
-    // The process ends next, which frees everything faster.
-    let stage = &mut ManuallyDrop::new(Stage::new(setup, rng)?);
+pub(crate) fn play(stage: &mut Stage) -> Result<(), String> {
     let expected = fill(stage)?;
-    (0..setup.instances).for_each(|instance| stage.start_instance(instance));
+    (0..stage.setup.instances).for_each(|instance| stage.start_instance(instance));
     stage.settle()?;
     stage.switch_and_settle()?;
     check(stage, &expected, "after a first copy and a switch")?;
 
-    stage.lose(setup.chains[0][0], false);
+    stage.lose(stage.setup.chains[0][0], false);
     stage.replace_lost()?;
     stage.machine.run_for(EXPIRY);
     stage.settle()?;
     stage.switch_and_settle()?;
-    check(stage, &expected, "after a copy of that copy")?;
-    Ok((format!("{:.0?}, digest {:016x}", sys::now(), sys::digest()), Vec::new()))
+    check(stage, &expected, "after a copy of that copy")
 }
 
 /// Writes to the primary before Pointsman runs. Returns what its retention leaves.

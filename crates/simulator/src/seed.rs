@@ -1,10 +1,11 @@
 //! One seed or one [`family`] in this process: draws the day, plays it and reports the result.
 
 use crate::{
-    cases::Case,
-    clean_copy, family, known, log, old_records, peers, plan,
+    cases::{Case, Day},
+    clean_copy, family, known, log, peers, plan,
     play::Play,
     setup::{self, Setup},
+    stage::Stage,
     synchronous::{self, Script},
     sys,
 };
@@ -82,7 +83,10 @@ fn simulate(seed: u64, manner: Manner) -> bool {
         }
     };
     let mut script = case.and_then(|case| case.script).map(|script| script());
-    let played = panic::catch_unwind(panic::AssertUnwindSafe(|| play(&setup, &steps, &mut script, rng)));
+    let played = panic::catch_unwind(panic::AssertUnwindSafe(|| match case.and_then(|case| case.day) {
+        Some(day) => play_own(&setup, day, rng),
+        None => play(&setup, &steps, &mut script, rng),
+    }));
     let played = played.unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));
     faults.extend(log::fault());
@@ -116,6 +120,13 @@ fn simulate(seed: u64, manner: Manner) -> bool {
     has_passed
 }
 
+/// Like [`play`], for a case with a day of its own.
+fn play_own(setup: &Setup, day: Day, rng: Rng) -> Result<(String, Vec<String>), String> {
+    // The process ends next, which frees everything faster.
+    day(&mut ManuallyDrop::new(Stage::new(setup, rng)?))?;
+    Ok((format!("{:.0?}, digest {:016x}", sys::now(), sys::digest()), Vec::new()))
+}
+
 /// A summary, and the faults.
 fn play(
     setup: &Setup,
@@ -125,8 +136,6 @@ fn play(
 ) -> Result<(String, Vec<String>), String> {
     if setup.clean_copies.is_some() {
         return clean_copy::play(setup, rng);
-    } else if setup.has_old_records {
-        return old_records::play(setup, rng);
     } else if setup.is_lagging || (setup.is_lean() && setup.synchronous.is_some()) {
         return synchronous::play(setup, script, rng);
     } else if setup.is_lean() {

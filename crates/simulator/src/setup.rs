@@ -98,8 +98,6 @@ pub(crate) struct Setup {
     pub(crate) is_lagging: bool,
     /// A day of nothing but [clean copies](crate::clean_copy).
     pub(crate) clean_copies: Option<CleanCopies>,
-    /// A day of nothing but [old records](crate::old_records).
-    pub(crate) has_old_records: bool,
     pub(crate) synchronous: Option<Synchronous>,
     /// With `without_standby: refuse`. Only [`Synchronous::Clean`] has that key.
     pub(crate) refuses_without_standby: bool,
@@ -351,7 +349,6 @@ impl Setup {
             has_long_transactions: false,
             is_lagging: false,
             clean_copies: None,
-            has_old_records: false,
             has_topic_ids: true,
             dialects: [Dialect::Kafka; 2],
             has_world: false,

@@ -364,6 +364,20 @@ fn without_a_standby_only_the_listed_topics_are_refused() {
 }
 
 #[test]
+fn without_a_journal_an_offset_is_copied_that_a_transaction_commits_again_after_a_rewind() {
+    let world = configured(2, PATIENT).without_journal().start();
+    until_protected(&world, true);
+    world.client.write(ORDERS, "a b");
+    world.client.begin(ORDERS, "t").with_offset("exact", ORDERS, 2).commit();
+    let again = world.client.begin(ORDERS, "u");
+    world.client.commit("exact", ORDERS, 1);
+
+    again.with_offset("exact", ORDERS, 2).commit();
+
+    assert_eq!(world.direct[SECONDARY].committed("exact", ORDERS), 2);
+}
+
+#[test]
 fn without_a_journal_an_open_transaction_delays_other_writers_until_the_standby_has_left() {
     let world = configured(2, "timeout: 1s").without_journal().start();
     until_protected(&world, true);

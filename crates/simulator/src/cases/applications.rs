@@ -1,8 +1,9 @@
 //! Faults that only certain applications or clocks meet. Those that [`known`](crate::known) names fail, and the others have to pass.
 
-use super::{CRASH, Case, QUIET, RESTART, RETURN, SWITCH, case, long_transactions, lose, plain, world};
+use super::{CRASH, Case, QUIET, RESTART, RETURN, SWITCH, case, long_transactions, lose, own, plain, world};
 use crate::{
     applications::WRITERS,
+    old_records,
     plan::{Ending, Event, Fault, Step},
     setup::Setup,
     sys::clock::Clocks,
@@ -95,11 +96,7 @@ pub(super) const ALL: &[Case] = &[
         |usual| with(usual, Variety { skews_ms: [2 * MINUTE_MS, 0], ..Variety::default() }),
         &[LAG, FAIL, RETURN],
     ),
-    case(
-        "old-records-in-transactions",
-        |usual| Setup { has_old_records: true, prefix: "", ..world(usual) },
-        &[],
-    ),
+    own("old-records-in-transactions", |usual| Setup { prefix: "", ..world(usual) }, old_records::play),
     case(
         "stray-write-and-a-slow-clock",
         // The instance is 45 s behind.

@@ -1,13 +1,14 @@
 //! Cases in which two things have to meet within milliseconds. Each has to pass.
 
 use super::{
-    CRASH, CUT, Case, KILL, QUIET, RESTART, RETURN, SWITCH, SWITCHED, case, change, lose, mesh, plain,
+    CRASH, CUT, Case, KILL, QUIET, RESTART, RETURN, SWITCH, SWITCHED, case, change, lose, mesh, own, plain,
     uncopied, world,
 };
 use crate::{
     change::{At, Change},
     plan::{Ending, Event, Fault, Step},
     setup::{Setup, Synchronous},
+    slow_standby,
 };
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ const ADD_MEMBERS: Step = QUIET.fault(0, Fault::Join);
 const REPLAYED: &str = "the journal is replayed, and 1 open transactions go on";
 
 pub(super) const ALL: &[Case] = &[
+    own("commit-overtakes-a-note", near_fleet, slow_standby::commit_overtakes_a_note),
+    own("commit-is-resent-elsewhere", near_fleet, slow_standby::commit_is_resent_elsewhere),
+    own("refresh-meets-a-commit", near_fleet, slow_standby::refresh_meets_a_commit),
     // The successor has ended its own copier at the fence, and still has to find the copies of the last second.
     case(
         "leader-stops-amid-a-failover",
@@ -137,6 +141,12 @@ fn slow(usual: Setup) -> Setup {
 
 fn synchronous(usual: Setup) -> Setup {
     Setup { synchronous: Some(Synchronous::Clean), ..usual }
+}
+
+/// Only the network in memory can delay a link.
+fn near_fleet(usual: Setup) -> Setup {
+    let near = Setup { brokers: 1, prefix: "", latency: Duration::from_micros(200), ..usual };
+    Setup { has_large_records: false, ..synchronous(near) }.with_peers(false)
 }
 
 /// They last longer than a failover and a restart.

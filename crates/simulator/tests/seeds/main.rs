@@ -295,6 +295,8 @@ fn some_races_have_no_violation() {
         "leader-stops-amid-a-failover",
         "resent-batch-has-a-misplaced-copy",
         "abort-follows-a-replay-and-a-restart",
+        "commit-overtakes-a-note",
+        "commit-is-resent-elsewhere",
     ] {
         simulate(&format!("--case {case} --seed 0"));
     }
@@ -319,6 +321,9 @@ fn no_race_has_a_violation() {
         "producer-is-renewed-after-a-restart",
         "transaction-goes-on-in-the-second-chain",
         "abort-follows-a-replay-and-a-restart",
+        "commit-overtakes-a-note",
+        "refresh-meets-a-commit",
+        "commit-is-resent-elsewhere",
     ] {
         simulate(&format!("--case {case} --seeds 0..4"));
     }
@@ -415,6 +420,7 @@ fn no_change_on_the_clusters_has_a_violation() {
         "unclean-election-after-a-switch-back",
         "crash-before-a-cut-is-stored",
         "unclean-election-on-a-standby",
+        "quiet-copies-are-damaged",
         "fetch-quota",
     ] {
         simulate(&format!("--case {case} --seeds 0..4"));

@@ -22,7 +22,7 @@ const BATCH: usize = 256;
 #[derive(Clone)]
 pub(in crate::replication) struct Appender(mpsc::UnboundedSender<Waiting>);
 
-type Waiting = (Option<Note>, oneshot::Sender<()>);
+type Waiting = (Option<Note>, oneshot::Sender<i64>);
 
 pub(super) async fn follow(link: Arc<Link>) {
     let (mut index, mut pause) = (Partition::new(&link, INDEX), RETRY / 10);
@@ -76,11 +76,13 @@ impl Appender {
     }
 
     /// Returns when this instance has read the note, and so all that was written before the call. Without a note it only does the latter.
-    pub(in crate::replication) async fn enter(&self, note: Option<Note>) {
+    /// The result is the offset of its entry.
+    pub(in crate::replication) async fn enter(&self, note: Option<Note>) -> i64 {
         let (reply, entered) = oneshot::channel();
         drop(self.0.send((note, reply)));
-        if entered.await.is_err() {
-            std::future::pending::<()>().await;
+        match entered.await {
+            Ok(offset) => offset,
+            Err(_) => std::future::pending().await,
         }
     }
 }
@@ -109,7 +111,10 @@ async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
                 () = abandoned(&mut waiting) => None,
             };
             let why = match outcome {
-                Some(Ok(Ok(_))) => break,
+                Some(Ok(Ok(offset))) => {
+                    waiting.drain(..).for_each(|(_, reply)| _ = reply.send(offset));
+                    break;
+                }
                 Some(Ok(Err(fault))) => fault.to_string(),
                 Some(Err(_)) => "a broker does not answer".into(),
                 None => {
@@ -124,6 +129,5 @@ async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
             }
             sleep(RETRY).await;
         }
-        waiting.drain(..).for_each(|(_, reply)| _ = reply.send(()));
     }
 }

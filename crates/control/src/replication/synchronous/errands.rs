@@ -11,7 +11,7 @@ use crate::{
         admin::groups::{Commit, Commits},
     },
     replication::{
-        commits::Plan,
+        commits::{Plan, entry},
         link::{Fault, Overdue, Side, Vote},
         offsets::position,
     },
@@ -19,7 +19,7 @@ use crate::{
 use pointsman_core::{
     Now, TopicPartition,
     limits::COPY_REQUEST,
-    log::synchronous::{Errand, Job, Need},
+    log::synchronous::{Errand, Job, Need, Obstacle},
     support::error::UNKNOWN_MEMBER_ID,
 };
 use std::{
@@ -55,11 +55,14 @@ struct Runner {
     pending: Vec<Pending>,
     /// The offsets of the last barrier that was written.
     written: Arc<ByGroup<Commits>>,
+    /// Those of the last refresh.
+    refreshed: Arc<ByGroup<Commits>>,
 }
 
 struct Pending {
     errand: Weak<Errand>,
     needs: Vec<Need>,
+    obstacle: Obstacle,
     offsets: Arc<ByGroup<Commits>>,
     /// The producer of a commit.
     committer: Option<i64>,
@@ -84,6 +87,7 @@ pub(super) async fn run(standby: Standby, kind: Kind) {
         target,
         pending: Vec::new(),
         written: Arc::default(),
+        refreshed: Arc::default(),
     };
     // The first and the last fault in a row, and whose they are.
     let mut failing: Option<(Now, Now, bool)> = None;
@@ -128,13 +132,10 @@ impl Pending {
     }
 
     fn is_ready(&self, standby: &Standby, waker: Option<&Waker>) -> bool {
-        let is_unmet = |need: &&Need| {
-            standby.is_current(&need.of)
-                && !standby.link.is_excepted(&need.of.0.0)
-                && !standby.marks.meets(need, waker)
-        };
+        let counts = |need: &Need| standby.is_current(&need.of) && !standby.link.is_excepted(&need.of.0.0);
         self.errand.strong_count() == 0
-            || (self.needs.iter().filter(is_unmet).count() == 0 && !self.is_refused(standby))
+            || (standby.marks.meets_all(&self.needs, counts, &self.obstacle, waker)
+                && !self.is_refused(standby))
     }
 }
 
@@ -173,6 +174,8 @@ impl Runner {
                 Job::Commit(group, logs) => {
                     due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)));
                 }
+                // Its group may have been rewound since it last had these offsets.
+                Job::Transaction(_) if !self.standby.link.has_journal() => self.written = Arc::default(),
                 Job::Transaction(_) | Job::Offsets | Job::Note(_) => {}
                 // Entries may have expired or been lost there.
                 Job::Stable | Job::Everything => self.written = Arc::default(),
@@ -190,6 +193,9 @@ impl Runner {
         let may_lower = ready.iter().any(|(errand, _)| errand.job != Job::Stable);
         self.copy(due, may_lower).await?;
         self.written = newest.clone();
+        if !may_lower {
+            self.refreshed = newest.clone();
+        }
         // After a failover, a correction would overrule the commits that are copied from now on.
         let (link, mut outcome) = (&self.standby.link, Ok(true));
         for (errand, _) in &ready {
@@ -233,6 +239,7 @@ impl Runner {
             Pending {
                 errand: Arc::downgrade(errand),
                 needs,
+                obstacle: Obstacle::default(),
                 offsets,
                 committer,
                 has_written: BTreeMap::new(),
@@ -275,6 +282,9 @@ impl Runner {
             for (log, noted) in logs {
                 let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
                 let Some(present) = present.filter(|_| link.awaits_commits(&log)) else { continue };
+                if !may_lower && self.has_own_errand((&group, &log), present) {
+                    continue;
+                }
                 let is_current = noted.is_none_or(|noted| noted == present);
                 // A reset since the barrier has reached the standby too, and the noted commit would undo it there.
                 let number = |commit| position(&link.log(&log), &link.source, commit);
@@ -318,6 +328,13 @@ impl Runner {
             outcome = outcome.and(link.target.part(Some(answer)).map(drop));
         }
         outcome.map_err(|fault| Failure(fault, true))
+    }
+
+    /// Whether a session may still wait for the copy of this commit. A second writer could overtake that, and then undo the next one.
+    fn has_own_errand(&self, (group, log): (&str, &TopicPartition), present: &Commit) -> bool {
+        self.standby.link.is_awaited()
+            && self.refreshed.get(group).and_then(|commits| commits.get(log)) != Some(present)
+            && entry(present.clone()).is_some_and(|(entry, _)| entry.stamp.is_some())
     }
 
     /// What the standby needs for the `wanted` commit. An outdated one may only replace a lower one.

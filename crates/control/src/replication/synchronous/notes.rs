@@ -14,7 +14,7 @@ use crate::{
 };
 use pointsman_core::log::{
     Rule,
-    journal::{Event, Note, Phase, Producer},
+    journal::{Event, Journal, Note, Phase, Producer},
     synchronous::{Errand, Job},
 };
 use pointsman_core::producers::commits::DEFAULT_TIMEOUT_MS;
@@ -80,13 +80,12 @@ impl Notary {
         self.appender.enter(Some(note)).await;
     }
 
-    /// Its producer and its `began`. Other instances may have noted it a moment ago.
+    /// Its producer and its `began`. Other instances may have noted it a moment ago. One that begins later is the next one: its
+    /// client has resent this request through another instance.
     async fn subject(&self, note: &Note) -> Option<(Producer, i64)> {
-        self.appender.enter(None).await;
-        self.standby
-            .link
-            .journal
-            .read(|journal| journal.subject(note).map(|known| (known.producer, known.began)))
+        let (offset, journal) = (self.appender.enter(None).await, &self.standby.link.journal);
+        let found = journal.read(|journal| journal.subject(note).map(|known| (known.producer, known.began)));
+        found.filter(|(_, began)| *began <= offset)
     }
 
     /// Notes the end of a transaction when the journal has its markers, and copies its offsets.
@@ -96,7 +95,8 @@ impl Notary {
         // With version 2 the epoch says which transaction this is.
         let known =
             link.journal.read(|journal| journal.subject(&note).map(|known| (known.producer, known.began)));
-        let mut subject = match known.filter(|_| phase == Phase::Committed { raises_epoch: true }) {
+        let known = known.filter(|_| phase == Phase::Committed { raises_epoch: true });
+        let mut subject = match known {
             None => self.subject(&note).await,
             known => known,
         };
@@ -106,6 +106,13 @@ impl Notary {
             self.complete(vec![Job::Transaction(id)]).await;
         }
         self.await_seal(note.producer).await;
+        let is_open =
+            |journal: &Journal| journal.subject(&note).is_some_and(|known| known.phase == Phase::Open);
+        if known.is_some() && link.journal.read(is_open) {
+            // Only the seal with its outcome is known to follow what other instances have noted of it.
+            self.appender.enter(None).await;
+            self.await_seal(note.producer).await;
+        }
         if subject.is_none() && !is_in_sync {
             // The leader may have adopted it meanwhile.
             subject = self.subject(&note).await;
