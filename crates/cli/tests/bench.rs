@@ -46,6 +46,18 @@ fn a_connection_that_has_its_answer_is_not_woken() {
     assert!(wake_ups.as_ref().is_ok_and(|count| *count <= 20), "{wake_ups:?}");
 }
 
+/// A read or a write for each batch would take 60 more.
+#[test]
+#[ignore = "needs all cores"]
+fn a_large_produce_takes_few_system_calls() {
+    let _alone = MACHINE.lock();
+    let args = "--scale --quick --seconds 2 --binary".split(' ').chain([env!("CARGO_BIN_EXE_pointsman")]);
+
+    let calls = bench::system_calls_of_produce(&args.map(str::to_owned).collect::<Vec<_>>());
+
+    assert!(calls.as_ref().is_ok_and(|count| *count <= 1), "{calls:?}");
+}
+
 /// The benchmark fails unless offsets are translated after the switch, and only then.
 #[test]
 #[ignore = "needs all cores"]

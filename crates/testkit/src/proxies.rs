@@ -66,6 +66,10 @@ pub(crate) fn perf() -> Result<PathBuf, String> {
     find("perf").or_else(|_| apt(&["linux-perf"]).and_then(|()| find("perf")))
 }
 
+pub(crate) fn strace() -> Result<PathBuf, String> {
+    find("strace").or_else(|_| apt(&["strace"]).and_then(|()| find("strace")))
+}
+
 /// The program in the search path, or where daemons are.
 fn find(name: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();

@@ -42,7 +42,7 @@ use crate::help;
 use cell::Cell;
 use load::Target;
 use options::{Options, Side, Subject, Workload};
-pub use scale::wake_ups_of_idle_connections;
+pub use scale::{system_calls_of_produce, wake_ups_of_idle_connections};
 use side::Broker;
 use subject::Prepared;
 

@@ -93,7 +93,7 @@ pub(super) fn switches_of(pid: u32, prefix: &str) -> Result<u64, String> {
     counts.reduce(|sum, count| sum + count).ok_or_else(|| format!("process {pid} has no thread {prefix}"))
 }
 
-fn threads(pid: u32, file: &'static str) -> impl Iterator<Item = String> {
+pub(super) fn threads(pid: u32, file: &'static str) -> impl Iterator<Item = String> {
     let entries = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     entries.filter_map(move |entry| fs::read_to_string(entry.path().join(file)).ok())
 }

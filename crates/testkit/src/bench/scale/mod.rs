@@ -3,6 +3,7 @@
 //! Each round goes through all points, so that changes on the machine affect all of them. Each point has a Pointsman of its own.
 
 mod axis;
+mod calls;
 mod chart;
 mod report;
 
@@ -24,6 +25,7 @@ use crate::kafka::ports::reserve_ports;
 use crate::pointsman::{Place, Pointsman};
 use crate::process::{allow_files, run_dir, wait_for};
 use axis::{Axis, CLUSTERS};
+pub use calls::system_calls_of_produce;
 use report::Reading;
 
 const STORM_CLIENTS: usize = 10_000;

@@ -186,17 +186,23 @@ impl Run<'_> {
         Ok(median(&times).unwrap_or(f64::NAN))
     }
 
-    /// Each producer's first transaction is not measured: it creates logs and connections.
+    /// The load runs twice, and the second time counts: the first one lets the brokers compile their code.
     fn transactions_per_second(&self, entrance: SocketAddr) -> Result<f64, String> {
         let begin = |index| {
             let requests = Requests::connect(entrance, self.options.patience)?;
             let mut producer = Transactor::new(requests, &self.transactional.name, index)?;
+            // That creates logs and connections.
             producer.transact().map(|()| producer)
         };
         let producers = (0..PRODUCERS).map(begin).collect::<Result<Vec<_>, String>>()?;
         let length = self.options.load;
         std::thread::scope(|scope| {
-            let spawn = |producer| scope.spawn(move || transaction_rate(producer, length));
+            let spawn = |mut producer| {
+                scope.spawn(move || {
+                    transaction_rate(&mut producer, length)?;
+                    transaction_rate(&mut producer, length)
+                })
+            };
             let threads = Vec::from_iter(producers.into_iter().map(spawn));
             let rates =
                 threads.into_iter().map(|thread| thread.join().map_err(|_| "a producer has panicked")?);
@@ -226,7 +232,7 @@ fn first_write_extra_ms(client: &mut Requests, topic: &str, index: u32) -> Resul
     Ok(first - median(&later).unwrap_or(f64::NAN))
 }
 
-fn transaction_rate(mut producer: Transactor, length: Duration) -> Result<f64, String> {
+fn transaction_rate(producer: &mut Transactor, length: Duration) -> Result<f64, String> {
     let (start, mut count) = (Instant::now(), 0_u32);
     while count == 0 || start.elapsed() < length {
         producer.transact()?;
