@@ -34,6 +34,8 @@ pub(crate) struct Watched {
     /// For each standby of the line-up.
     pub(crate) rehearsals: Vec<(Arc<str>, watch::Sender<Option<LastRehearsal>>)>,
     pub(crate) rounds: Rounds,
+    /// The time between them: the configured one, or more for a very large cluster.
+    pub(crate) interval: Duration,
 }
 
 /// Dropping it ends the running round.

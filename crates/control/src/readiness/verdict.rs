@@ -50,6 +50,8 @@ pub(crate) struct ChainEvidence {
     pub(crate) is_passthrough: bool,
     /// Whether its active cluster has topics of applications. Otherwise no end offsets are polled.
     pub(crate) has_topics: bool,
+    /// See [`Watched::interval`](super::schedule::Watched::interval).
+    pub(crate) interval: Duration,
     /// For how long it has had the same active cluster and standbys with quorum.
     pub(crate) watched: Duration,
     /// The last one in that time.
@@ -154,7 +156,8 @@ impl Judged<'_> {
         if is_blind {
             found.push(UNSEEN.found(None, "this instance is cut off, so it cannot compare the clusters"));
         } else {
-            found.extend(schedule::findings(self.own.round.as_ref(), "the clusters", now, config.interval));
+            let interval = config.interval.max(self.own.interval);
+            found.extend(schedule::findings(self.own.round.as_ref(), "the clusters", now, interval));
         }
         if self.all.has_etcd {
             found.extend(schedule::findings(self.all.etcd.as_ref(), "etcd", now, config.interval));

@@ -129,7 +129,7 @@ impl Lanes {
             is_behind: false,
             idle: BTreeMap::new(),
             idle_compared: 0,
-            idle_checked: (Now::ZERO, true),
+            idle_checked: (Now::ZERO, false),
             idle_grounds: None,
             idle_starts: 0,
             idle_polled: None,

@@ -28,6 +28,9 @@ use tokio::sync::{Mutex, oneshot};
 const PAUSE: Duration = Duration::from_millis(250);
 /// The first round after a change waits so long, and leaves the brokers to clients that reconnect.
 const SETTLE: Duration = Duration::from_secs(1);
+/// A round reads all partitions of each cluster. So above 50,000 of them, rounds are apart by at least so long for each.
+const PARTITION_PAUSE: Duration = Duration::from_micros(300);
+const UNPACED_PARTITIONS: usize = 50_000;
 
 /// The rounds of all chains.
 #[derive(Default)]
@@ -57,12 +60,20 @@ impl ReadinessWatch {
                 let memories = line_up.iter().map(|_| Arc::default()).collect();
                 let rehearsals =
                     line_up.iter().skip(1).map(|name| (name.clone(), Default::default())).collect();
-                Watched { line_up, since: now, memories, rehearsals, rounds: Rounds::default() }
+                Watched {
+                    line_up,
+                    since: now,
+                    memories,
+                    rehearsals,
+                    rounds: Rounds::default(),
+                    interval: config.interval,
+                }
             });
             if now >= watched.since + SETTLE
-                && watched.rounds.is_due(now, config.interval)
+                && watched.rounds.is_due(now, watched.interval)
                 && let Some(scope) = scope_of_round(reconciler, chain, &watched, now)
             {
+                watched.interval = config.interval.max(least_interval(&scope));
                 watched.rounds.start(now, &reconciler.around.tasks, round::run(scope));
             }
             checks.chains.insert(chain.id.clone(), watched);
@@ -103,6 +114,7 @@ impl ReadinessWatch {
                     of.shared.topology.load().topics.keys().any(|topic| !chain.replication.ignores(topic))
                 }),
                 watched: watched.map_or(Duration::ZERO, |of| now.saturating_sub(of.since)),
+                interval: watched.map_or(Duration::ZERO, |of| of.interval),
                 round: watched.and_then(|of| of.rounds.last()),
                 rehearsals: watched
                     .iter()
@@ -120,6 +132,14 @@ impl ReadinessWatch {
             chains: reconciler.chains.iter().map(of_chain).collect(),
         }
     }
+}
+
+fn least_interval(scope: &Scope) -> Duration {
+    let partitions: usize =
+        scope.active.shared.topology.load().topics.values().map(|topic| topic.partitions.len()).sum();
+    let paced =
+        if partitions > UNPACED_PARTITIONS { u32::try_from(partitions).unwrap_or(u32::MAX) } else { 0 };
+    PARTITION_PAUSE * paced
 }
 
 /// The active cluster, and then the standbys with quorum. Empty: none is active.

@@ -22,7 +22,7 @@ const BATCH: usize = 256;
 #[derive(Clone)]
 pub(in crate::replication) struct Appender(mpsc::UnboundedSender<Waiting>);
 
-type Waiting = (Option<Note>, oneshot::Sender<i64>);
+type Waiting = (Option<Note>, oneshot::Sender<()>);
 
 pub(super) async fn follow(link: Arc<Link>) {
     let (mut index, mut pause) = (Partition::new(&link, INDEX), RETRY / 10);
@@ -76,13 +76,11 @@ impl Appender {
     }
 
     /// Returns when this instance has read the note, and so all that was written before the call. Without a note it only does the latter.
-    /// The result is the offset of its entry.
-    pub(in crate::replication) async fn enter(&self, note: Option<Note>) -> i64 {
+    pub(in crate::replication) async fn enter(&self, note: Option<Note>) {
         let (reply, entered) = oneshot::channel();
         drop(self.0.send((note, reply)));
-        match entered.await {
-            Ok(offset) => offset,
-            Err(_) => std::future::pending().await,
+        if entered.await.is_err() {
+            std::future::pending::<()>().await;
         }
     }
 }
@@ -111,10 +109,7 @@ async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
                 () = abandoned(&mut waiting) => None,
             };
             let why = match outcome {
-                Some(Ok(Ok(offset))) => {
-                    waiting.drain(..).for_each(|(_, reply)| _ = reply.send(offset));
-                    break;
-                }
+                Some(Ok(Ok(_))) => break,
                 Some(Ok(Err(fault))) => fault.to_string(),
                 Some(Err(_)) => "a broker does not answer".into(),
                 None => {
@@ -129,5 +124,6 @@ async fn append(link: Arc<Link>, mut queue: mpsc::UnboundedReceiver<Waiting>) {
             }
             sleep(RETRY).await;
         }
+        waiting.drain(..).for_each(|(_, reply)| _ = reply.send(()));
     }
 }

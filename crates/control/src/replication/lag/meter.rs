@@ -24,7 +24,7 @@ use std::{
 /// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
 const MARKS: usize = 32;
 /// A topic that is far from ready is measured again after so long for each partition of the copy, unless its inputs change.
-const PARTITION_PAUSE: Duration = Duration::from_micros(100);
+const PARTITION_PAUSE: Duration = Duration::from_micros(300);
 
 /// The last measurement.
 #[derive(Default)]

@@ -132,6 +132,8 @@ impl Lane {
                     self.remove(&log, Ok(()));
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
+                // It may have missed a check while it was idle, and gets its mark after that.
+                Ok(_) if self.idle_checked.1 && self.checked.1 == Now::ZERO => {}
                 Ok(fetched) if fetched.stable <= offset || (is_empty && fetched.stable < fetched.end) => {
                     self.link.advance(&log, copying.cursor);
                     copying.mark(&self.link, &log);

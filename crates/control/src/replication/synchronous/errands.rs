@@ -192,10 +192,8 @@ impl Runner {
         // A refresh leaves it to the copy of commits to tell a reset from a loss.
         let may_lower = ready.iter().any(|(errand, _)| errand.job != Job::Stable);
         self.copy(due, may_lower).await?;
-        self.written = newest.clone();
-        if !may_lower {
-            self.refreshed = newest.clone();
-        }
+        // A refresh has left some of them out.
+        *(if may_lower { &mut self.written } else { &mut self.refreshed }) = newest.clone();
         // After a failover, a correction would overrule the commits that are copied from now on.
         let (link, mut outcome) = (&self.standby.link, Ok(true));
         for (errand, _) in &ready {

@@ -80,12 +80,24 @@ impl Notary {
         self.appender.enter(Some(note)).await;
     }
 
-    /// Its producer and its `began`. Other instances may have noted it a moment ago. One that begins later is the next one: its
-    /// client has resent this request through another instance.
+    /// Its producer and its `began`. Other instances may have noted it a moment ago.
     async fn subject(&self, note: &Note) -> Option<(Producer, i64)> {
-        let (offset, journal) = (self.appender.enter(None).await, &self.standby.link.journal);
-        let found = journal.read(|journal| journal.subject(note).map(|known| (known.producer, known.began)));
-        found.filter(|(_, began)| *began <= offset)
+        let journal = &self.standby.link.journal;
+        let seen = journal.read(|journal| journal.next);
+        let read = async || {
+            self.appender.enter(None).await;
+            journal.read(|journal| journal.subject(note).map(|known| (known.producer, known.began)))
+        };
+        let (producer, began) = read().await?;
+        if began <= seen {
+            return Some((producer, began));
+        }
+        // It may be the next one, if the client has resent this request through another instance.
+        if let Ok(Ok(Some(_))) = timeout(self.standby.timeout() / 4, self.ongoing(producer)).await {
+            return None;
+        }
+        // If that has ended too, all its notes are written now.
+        read().await.filter(|found| *found == (producer, began))
     }
 
     /// Notes the end of a transaction when the journal has its markers, and copies its offsets.
@@ -191,19 +203,25 @@ impl Notary {
         if note.name.is_some() && (is_known || note.timeout_ms != DEFAULT_TIMEOUT_MS) {
             return Ok(());
         }
+        if let Some((name, timeout_ms)) = self.ongoing(note.producer).await? {
+            (note.name, note.timeout_ms) = (Some(name), timeout_ms);
+        }
+        Ok(())
+    }
+
+    /// The transactional id and the time-out of a producer's transaction, if a coordinator has an open one.
+    async fn ongoing(&self, producer: Producer) -> Result<Option<(Arc<str>, i32)>, Fault> {
         let mut source = self.source.lock().await;
         for node in source.side.nodes() {
             let (side, mut admin) = source.admin(node).await?;
-            if let Some(((name, _), ongoing)) = side
-                .ask(admin.all_ongoing(&[id]))
-                .await?
-                .into_iter()
-                .find(|((_, own), _)| *own == note.producer)
-            {
-                (note.name, note.timeout_ms) = (Some(name), ongoing.timeout_ms);
+            if !admin.lists_transactions() {
                 break;
             }
+            let all = side.ask(admin.all_ongoing(&[producer.0])).await?;
+            if let Some(((name, _), ongoing)) = all.into_iter().find(|((_, own), _)| *own == producer) {
+                return Ok(Some((name, ongoing.timeout_ms)));
+            }
         }
-        Ok(())
+        Ok(None)
     }
 }
