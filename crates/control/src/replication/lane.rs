@@ -514,7 +514,8 @@ impl Lane {
                 let count = after.offset - of.cursor.offset;
                 of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
                 let now = self.link.now();
-                (of.cursor, of.active_at, of.idle_at) = (after, now, now + IDLE_AFTER);
+                let rest = if of.rest.real > of.joined_end { IDLE_AFTER } else { FIRST_IDLE_AFTER };
+                (of.cursor, of.active_at, of.idle_at) = (after, now, now + rest);
                 of.mark(&self.link, log);
                 self.link.advance(log, after);
             }

@@ -32,6 +32,8 @@ pub(in crate::replication) struct Copying {
     pub(in crate::replication) active_at: Now,
     /// From then on it may leave the busy Fetch.
     pub(in crate::replication) idle_at: Now,
+    /// The source's end when it joined the lane. The records before that do not show that it has traffic.
+    pub(in crate::replication) joined_end: i64,
     /// While it is idle: its first offsets on all clusters before its last check. `None`: a check is due.
     pub(in crate::replication) checked_starts: Option<Vec<Option<i64>>>,
     /// Answers may wait for it.

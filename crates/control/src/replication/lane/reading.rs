@@ -27,10 +27,10 @@ const QUIET_WAIT: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(3
 /// No partition is idle in an asynchronous lane of so many, or in a synchronous copy of so many.
 pub(super) const ALWAYS_FETCHED: usize = 100;
 /// When more partitions can become idle, the quiet Fetch is given up and begins anew with them. That is cheaper than the busy ones until it ends.
-const MANY_RESTING: usize = 1_000;
+const MANY_RESTING: usize = 100;
 /// The least `synchronous.timeout` at which an answer can wait for two polls, if the quiet Fetch has missed its record.
 const BEARS_HALF_POLLS: Duration = Duration::from_secs(4);
-/// A partition is idle after so long without a record.
+/// A partition is idle after so long without a new record.
 pub(super) const IDLE_AFTER: Duration = Duration::from_secs(30);
 /// The same if it has had none since it joined the lane, or was woken.
 pub(in crate::replication) const FIRST_IDLE_AFTER: Duration = Duration::from_secs(2);

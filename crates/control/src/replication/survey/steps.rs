@@ -127,6 +127,7 @@ impl Survey {
             old_end: if holes == Holes::Suspect { facts.source.end } else { 0 },
             active_at: link.now(),
             idle_at: link.now() + FIRST_IDLE_AFTER,
+            joined_end: facts.source.end,
             checked_starts: None,
             is_synchronous: is_whole && facts.is_synchronous,
         };
