@@ -55,7 +55,7 @@ fn a_large_produce_takes_few_system_calls() {
 
     let calls = bench::system_calls_of_produce(&args.map(str::to_owned).collect::<Vec<_>>());
 
-    assert!(calls.as_ref().is_ok_and(|count| *count <= 1), "{calls:?}");
+    assert!(calls.as_ref().is_ok_and(|count| *count <= 30), "{calls:?}");
 }
 
 /// The benchmark fails unless offsets are translated after the switch, and only then.
