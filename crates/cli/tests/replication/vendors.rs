@@ -342,8 +342,12 @@ fn each_dialect_takes_over_and_gives_back() {
         let world = synchronous(world).watched("");
         world.write_copied(TABLE, "k=1");
         world.client.begin(ORDERS, "a").commit();
-        world.client.commit("billing", ORDERS, 1);
-        until_eq(|| world.direct[SECONDARY].committed("billing", ORDERS), &1);
+        // While only the journal has the record, the stamp has the position, and the offset ends with the copy.
+        let commit = || {
+            world.client.commit("billing", ORDERS, 1);
+            world.direct[SECONDARY].committed("billing", ORDERS)
+        };
+        until_eq(commit, &1);
         world.until_green();
 
         world.fail_over();
