@@ -368,6 +368,8 @@ fn without_a_journal_an_offset_is_copied_that_a_transaction_commits_again_after_
     let world = configured(2, PATIENT).without_journal().start();
     until_protected(&world, true);
     world.client.write(ORDERS, "a b");
+    // The stamp says where the group began, so both transactions need the same beginning.
+    world.client.commit("exact", ORDERS, 1);
     world.client.begin(ORDERS, "t").with_offset("exact", ORDERS, 2).commit();
     let again = world.client.begin(ORDERS, "u");
     world.client.commit("exact", ORDERS, 1);
