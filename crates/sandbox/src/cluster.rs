@@ -527,7 +527,9 @@ async fn tick(shared: Arc<Shared>) {
         shared.change(|world| world.tick(Instant::now()));
         // A tick visits every partition, so a large cluster would do nothing else.
         let partitions: usize = shared.lock().image.topics.values().map(|of| of.partitions.len()).sum();
-        for _ in 0..=partitions / PARTITIONS_PER_TICK {
+        tokio::time::sleep(pause).await;
+        for _ in 0..partitions / PARTITIONS_PER_TICK {
+            shared.lock().write_noop(Instant::now());
             tokio::time::sleep(pause).await;
         }
     }

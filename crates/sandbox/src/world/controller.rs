@@ -15,16 +15,21 @@ impl World {
         self.elect_controller(now);
         if self.image.controller.is_some() {
             self.watch_brokers(now);
-            if now.duration_since(self.last_noop) >= NOOP {
-                self.last_noop = now;
-                self.edit(|_| ());
-            }
         }
+        self.write_noop(now);
         self.spread();
         self.replicate_all();
         self.move_coordinators(now);
         self.groups.tick(now);
         self.run_transactions();
+    }
+
+    /// Moves the metadata if that is due.
+    pub(crate) fn write_noop(&mut self, now: Instant) {
+        if self.image.controller.is_some() && now.duration_since(self.last_noop) >= NOOP {
+            self.last_noop = now;
+            self.edit(|_| ());
+        }
     }
 
     /// Is there an active controller that this broker can reach? Only then can metadata be changed through it.
