@@ -1,5 +1,6 @@
 //! A lane copies partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
 
+mod checks;
 mod copying;
 mod fetcher;
 mod reading;
@@ -10,21 +11,20 @@ pub(super) use reading::FIRST_IDLE_AFTER;
 
 use super::{
     driver::{self, Addressed, Unpacked, Written},
-    grounds::Grounds,
     journal::gate,
-    link::{Event, Fault, Link, RETRY_STOPPED, Side},
+    link::{Event, Fault, Link, Side},
     origins,
     partition::{LaneEvent, SurveyEvent},
     table::free_later,
 };
 use crate::kafka::{Brokers, CallError};
+use checks::Checks;
 use fetcher::Fetcher;
 use pointsman_core::{
-    Now, TopicPartition,
-    fleet::Duty,
-    limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, OFFSETS_INTERVAL},
+    TopicPartition,
+    limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES},
     log::{
-        OPEN, Places, Rule, Span,
+        OPEN, Rule, Span,
         copy::{Cursor, Fetched, Origins, Packed},
     },
     support::error::UNKNOWN_PRODUCER_ID,
@@ -32,18 +32,9 @@ use pointsman_core::{
 use pointsman_wire::BatchHeader;
 use reading::{ALWAYS_FETCHED, IDLE_AFTER};
 use roster::{Exit, Kind, Roster, Route};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::timeout};
 
-/// Time between two checks of all idle partitions, unless a topology changes. Each one is also checked as soon as a poll finds other
-/// offsets, and in a synchronous lane as soon as the outcome can differ.
-const IDLE_CHECK: Duration = Duration::from_secs(10);
-/// In a first copy the grounds change all the time. So such checks are apart by so long for each partition of the copy, unless one is urgent.
-const IDLE_PAUSE_PER_PARTITION: Duration = Duration::from_micros(100);
 /// More compressed bytes are packed on a thread of their own, so that no other lane waits for a codec.
 const PACKED_INLINE: usize = 128 << 10;
 /// A partition that returns so many bytes from one Fetch has a backlog.
@@ -80,19 +71,9 @@ struct Lane {
     idle: BTreeMap<TopicPartition, Copying>,
     /// The reads of the ends that they were compared with.
     idle_compared: i64,
-    /// When all of them were last checked, and whether anything has changed since.
-    idle_checked: (Now, bool),
-    /// In a synchronous lane: those of the last check.
-    idle_grounds: Option<Grounds>,
-    /// The changes of first offsets before that check, and the standby's last poll.
-    idle_starts: u64,
-    idle_polled: Option<Now>,
     /// [`Marks::losses`](pointsman_core::log::synchronous::Marks::losses) when their marks were last looked at.
     lost_marks: u64,
-    /// The revisions of both topologies and of the link at the last check, and when the next one is due in any case.
-    checked: (([u64; 2], u64), Now),
-    /// The logs at that check. A migration closes a place without a change of any topology.
-    published: std::sync::Weak<pointsman_core::snapshot::OneLog>,
+    checks: Checks,
 }
 
 impl Lanes {
@@ -129,13 +110,8 @@ impl Lanes {
             is_behind: false,
             idle: BTreeMap::new(),
             idle_compared: 0,
-            idle_checked: (Now::ZERO, false),
-            idle_grounds: None,
-            idle_starts: 0,
-            idle_polled: None,
             lost_marks: 0,
-            checked: Default::default(),
-            published: Default::default(),
+            checks: Checks::default(),
         };
         link.around.tasks.spawn(lane.run(arrivals));
     }
@@ -254,7 +230,7 @@ impl Lane {
         for ((topic, _), _) in watched.filter(|(_, fetched)| fetched.has_transaction()) {
             self.link.note_transactional(topic);
             // The partition may have been on its way here when another lane noted the topic.
-            self.checked.1 = Now::ZERO;
+            self.checks.is_requested = true;
         }
     }
 
@@ -319,82 +295,6 @@ impl Lane {
 
     fn rate(&self) -> Option<usize> {
         self.link.rate().filter(|_| !self.is_awaited()).and_then(|rate| usize::try_from(rate).ok())
-    }
-
-    /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.
-    fn check(&mut self) {
-        let (link, holder) = (&self.link, &self.source);
-        let own = link.around.transactional.revision() + link.urgent_checks.load(Ordering::Relaxed);
-        let revisions = ([holder, &link.target].map(|of| of.cluster.topology.load().revision), own);
-        let published = Arc::downgrade(&link.view().published);
-        let polled = if self.idle.is_empty() { self.idle_polled } else { link.target.cluster.ends.polled() };
-        let is_same =
-            revisions == self.checked.0 && published.ptr_eq(&self.published) && polled == self.idle_polled;
-        (self.published, self.idle_polled) = (published, polled);
-        if is_same && link.now() < self.checked.1 && holder.id == link.source.id {
-            return;
-        }
-        let grounds = (self.kind.is_synchronous && !self.idle.is_empty()).then(|| Grounds::of(link));
-        self.idle_checked.1 |= grounds != self.idle_grounds || revisions != self.checked.0;
-        let pause = link.for_all_partitions(IDLE_PAUSE_PER_PARTITION).saturating_sub(OFFSETS_INTERVAL);
-        let pause = if self.idle_checked.1 { pause.min(IDLE_CHECK) } else { IDLE_CHECK };
-        let checks_idle = own != self.checked.0.1 || link.now() >= self.idle_checked.0 + pause;
-        self.idle_grounds = grounds;
-        self.checked = (revisions, link.now() + OFFSETS_INTERVAL);
-        let view = link.view();
-        let stays = |log @ (topic, index): &TopicPartition, of: &mut Copying| {
-            let spans = link.log(log);
-            let is_same = link.topic_ids(topic) == Some(of.ids)
-                && spans
-                    .places(link.target.id)
-                    .filter(|places| places.diverged().is_none())
-                    .and_then(Places::shift)
-                    == Some(of.cursor.shift);
-            // A poll may be older than the last write.
-            let polled_end = link.target.cluster.ends.end_since(topic, *index, of.active_at);
-            let stays = is_same
-                && of.kind(link, topic) == self.kind
-                && (view.wants)(topic)
-                && link.partitions().get(log).is_some_and(|known| {
-                    link.duty(&view, log, known) == Duty::Copy
-                        && !known.is_replayed
-                        && !known.is_cut
-                        && !known.memory.has_lagged(of.longest_lag, link.now())
-                        && (known.alarm.is_none() || link.now() < of.checked.at + RETRY_STOPPED / 2)
-                })
-                && of.checked.holds(link, log, &spans)
-                && (holder.id == link.source.id
-                    || spans.own_spans().any(|span| (span.cluster, span.end) == (holder.id, of.rest.end)))
-                && spans
-                    .end_on(link.target.id)
-                    .is_none_or(|end| link.target.cluster.ends.start(topic, *index) < Some(end))
-                && [holder.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
-                && polled_end.is_none_or(|end| end == of.cursor.offset);
-            if !is_same {
-                link.send(log, Event::Lane(LaneEvent::Continues(None)));
-            }
-            if !stays {
-                link.give_back(log, Ok(()));
-            }
-            stays
-        };
-        self.partitions.retain(stays);
-        let (starts, mut count) = (copying::start_changes(link, &view), 0);
-        let has_same_starts = std::mem::replace(&mut self.idle_starts, starts) == starts;
-        self.idle.retain(|log, of| {
-            if !checks_idle && of.is_as_checked(link, &view, log, has_same_starts) {
-                return true;
-            }
-            count += 1;
-            of.note_check(link, &view, log);
-            stays(log, of)
-        });
-        if count > 0 {
-            tracing::trace!(cluster = &*link.target.cluster.name, "{count} idle partitions were checked");
-        }
-        if checks_idle {
-            self.idle_checked = (link.now(), false);
-        }
     }
 
     async fn pack(

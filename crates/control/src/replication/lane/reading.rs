@@ -9,7 +9,7 @@ use crate::replication::{
     partition::LaneEvent,
 };
 use pointsman_core::{
-    Now, TopicPartition,
+    TopicPartition,
     log::{Rule, copy::Fetched},
 };
 use std::{
@@ -46,7 +46,7 @@ impl Lane {
             .for_each(|of| of.ignore(|log| arrived.contains_key(log)));
         self.partitions.extend(arrived);
         // Their last check may be older than that of this lane.
-        self.checked.1 = Now::ZERO;
+        self.checks.is_requested = true;
     }
 
     /// Waits for the next answer of either Fetch. `None`: only the quiet one is in flight, and the lane has to look at its partitions.
@@ -133,7 +133,7 @@ impl Lane {
                 }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
                 // It may have missed a check while it was idle, and gets its mark after that.
-                Ok(_) if self.idle_checked.1 && self.checked.1 == Now::ZERO => {}
+                Ok(_) if self.checks.idle.are_outdated && self.checks.is_requested => {}
                 Ok(fetched) if fetched.stable <= offset || (is_empty && fetched.stable < fetched.end) => {
                     self.link.advance(&log, copying.cursor);
                     copying.mark(&self.link, &log);
@@ -160,9 +160,7 @@ impl Lane {
 
     /// A woken partition may have missed a check, which it needs before it is copied.
     fn check_woken(&mut self) {
-        if self.idle_checked.1 || !self.is_synchronous() {
-            self.checked.1 = Now::ZERO;
-        }
+        self.checks.is_requested |= self.checks.idle.are_outdated || !self.is_synchronous();
     }
 
     /// After each poll of the ends: wakes the partitions with new records, and leaves out those that have had none for long.

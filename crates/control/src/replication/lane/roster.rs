@@ -90,7 +90,9 @@ impl<T> Roster<T> {
         let widest = if route.kind.is_synchronous { COPY_LANE_PARTITIONS } else { usize::MAX };
         let used = lanes.iter().filter(|lane| lane.width() > 0);
         let has_room = |lane: &&Entrance<T>| lane.width() < widest || is_full;
-        match used.min_by_key(|lane| lane.width()).filter(has_room) {
+        // Partitions arrive by topic, and each further topic in a Fetch costs as much as several partitions.
+        let step = if is_full { COPY_LANE_PARTITIONS } else { 1 };
+        match used.min_by_key(|lane| lane.width() / step).filter(has_room) {
             Some(lane) => {
                 self.send(lane, partition);
                 None
@@ -204,12 +206,15 @@ mod tests {
     }
 
     #[test]
-    fn at_the_limit_lanes_grow_evenly_and_another_route_still_gets_one() {
+    fn at_the_limit_lanes_grow_evenly_by_adjacent_partitions_and_another_route_still_gets_one() {
         let roster = Roster::default();
 
-        let mut lanes = add(&roster, route(1, true), 100 * COPY_LANES);
+        let mut lanes = add(&roster, route(1, true), 2 * COPY_LANE_PARTITIONS * COPY_LANES);
 
-        assert_eq!(widths(&mut lanes), [100; COPY_LANES]);
+        let taken = Vec::from_iter(lanes.iter_mut().map(|lane| Vec::from_iter(lane.take())));
+        let runs =
+            |partitions: &Vec<usize>| partitions.chunk_by(|a, b| a + 1 == *b).map(<[_]>::len).collect();
+        assert_eq!(Vec::<Vec<_>>::from_iter(taken.iter().map(runs)), [[COPY_LANE_PARTITIONS; 2]; COPY_LANES]);
         assert_eq!(widths(&mut add(&roster, route(2, true), 100)), [100]);
     }
 
