@@ -23,6 +23,8 @@ use std::{collections::VecDeque, time::Duration};
 use tokio::time::{sleep, timeout};
 
 const PRODUCE: (ApiKey, i16) = (ApiKey::PRODUCE, 9);
+/// Flink's time-out.
+pub(super) const LONGEST_TRANSACTION: Duration = Duration::from_mins(15);
 const BACKOFF: Duration = Duration::from_millis(50);
 pub(super) const LONGEST_BACKOFF: Duration = Duration::from_millis(800);
 /// A topic counts as not served if no Fetch succeeds for so long.
@@ -256,11 +258,11 @@ impl Client {
     }
 
     fn transaction_timeout(&self) -> Duration {
-        Duration::from_secs(match self.author.role {
-            Role::Lasting => 900,
-            Role::Counting => 20,
-            _ => 3,
-        })
+        match self.author.role {
+            Role::Lasting => LONGEST_TRANSACTION,
+            Role::Counting => Duration::from_secs(20),
+            _ => Duration::from_secs(3),
+        }
     }
 
     /// Its records count as sent.

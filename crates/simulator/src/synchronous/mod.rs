@@ -18,7 +18,7 @@ use crate::{
     stage::{PATIENCE, Stage, committed_ids, journaled_ids},
     sys,
 };
-use clients::{Client, LONGEST_BACKOFF};
+use clients::{Client, LONGEST_BACKOFF, LONGEST_TRANSACTION};
 use history::{Author, History, LOG, OUTPUT, PARTITIONS};
 use pointsman_sandbox::{Action, Injected};
 use pointsman_testkit::{
@@ -34,6 +34,8 @@ use serde_json::Value;
 use std::{mem::ManuallyDrop, time::Duration};
 
 const PROCESS: &str = "clients";
+/// What the status of a copy says while it waits for the end of a transaction there.
+const OPEN_ON_STANDBY: &str = "a transaction is still open at the standby's offset";
 
 struct Day {
     stage: Stage,
@@ -46,6 +48,8 @@ struct Day {
     trouble: Option<(Trouble, Duration)>,
     /// The place among the incidents of the failover whose cluster is still lost.
     outage: Option<usize>,
+    /// A cluster has hung with requests of an instance that has crashed since.
+    has_orphans: bool,
     /// The clients so far.
     clients: usize,
 }
@@ -88,6 +92,7 @@ impl Day {
             incidents: Vec::new(),
             trouble: None,
             outage: None,
+            has_orphans: false,
             clients: 0,
         };
         [LOG, OUTPUT].iter().try_for_each(|topic| day.stage.create_topic(0, topic, PARTITIONS, false))?;
@@ -192,6 +197,7 @@ impl Day {
         if let Some(after) = crash {
             self.stage.machine.run_for(after);
             self.crash()?;
+            self.has_orphans |= hangs;
         }
         Ok(since)
     }
@@ -237,7 +243,7 @@ impl Day {
         }
         let loss = Some(Loss { until: sys::now(), is_final: false });
         self.end_outage(false)?;
-        self.wait("a topic still waits", |chain| is_protected(chain) && !has_waiting_topic(chain))?;
+        self.await_rejoin("a topic still waits", |chain| is_protected(chain) && !has_waiting_topic(chain))?;
         self.note_for(&refused, &Incident { loss, ..self.incident(Event::Unprotected, since) });
         Ok(())
     }
@@ -258,7 +264,19 @@ impl Day {
     }
 
     fn await_protected(&mut self) -> Result<(), String> {
-        self.wait("the standby is not in sync", is_protected).map(drop)
+        self.await_rejoin("the standby is not in sync", is_protected)
+    }
+
+    /// An orphaned request can open a transaction that no instance knows, and only its time-out ends that
+    /// (`docs/decisions/0051-interrupted-transactions.md`).
+    fn await_rejoin(&mut self, problem: &str, is_met: fn(&Value) -> bool) -> Result<(), String> {
+        let Err(why) = self.wait(problem, is_met) else { return Ok(()) };
+        let copies = self.stage.get(0, "/v1/virtual-clusters/main/replication").unwrap_or_default();
+        if !self.has_orphans || !copies.to_string().contains(OPEN_ON_STANDBY) {
+            return Err(why);
+        }
+        self.stage.machine.run_for(LONGEST_TRANSACTION);
+        self.wait(problem, is_met).map(drop)
     }
 
     fn wait(&mut self, problem: &str, is_met: impl Fn(&Value) -> bool) -> Result<Value, String> {
