@@ -15,6 +15,9 @@ const TOPIC: &str = "orders";
 const TRANSACTIONS: i64 = 6;
 /// They outlast a dozen of those refreshes.
 const COMMITS: i64 = 1_400;
+const ABORTS: i64 = 30;
+/// They outlast it.
+const COMMITS_PER_ABORT: i64 = 12;
 /// No probe fails for it.
 const DELAY: Failure = Failure::Delay(Duration::from_millis(150));
 
@@ -49,7 +52,7 @@ pub(crate) fn commit_is_resent_elsewhere(stage: &mut Stage) -> Result<(), String
     for offset in 1..=TRANSACTIONS {
         network::set_failures([(standby(stage).into(), process(follower), DELAY)].into_iter());
         producer.add_offset(&mut through(stage, leader), 0, offset)?;
-        let (api, request) = producer.commit_request();
+        let (api, request) = producer.end_request(true);
         let mut first = through(stage, follower).send(api, &request);
         stage.machine.run_for(Duration::from_millis(20));
         producer.commit(&mut through(stage, leader))?;
@@ -64,15 +67,39 @@ pub(crate) fn commit_is_resent_elsewhere(stage: &mut Stage) -> Result<(), String
 
 /// The leader finds a commit that a follower is still copying, and its own write would arrive behind the next ones.
 pub(crate) fn refresh_meets_a_commit(stage: &mut Stage) -> Result<(), String> {
-    let ([leader, follower], standby) = (start(stage, COMMITS)?, standby(stage).to_owned());
-    let slow_writes = (process(follower), standby.clone(), Failure::Delay(Duration::from_millis(30)));
-    network::set_failures([slow_writes, (standby, process(leader), DELAY)].into_iter());
-    for offset in 1..=COMMITS {
-        through(stage, follower).commit(TOPIC, 0, offset)?;
-        stage.machine.run_for(stage.rng.ms(0, 60));
-        check(stage, 0, offset)?;
+    let [leader, follower] = start(stage, COMMITS)?;
+    slow_down(stage, [leader, follower]);
+    (1..=COMMITS).try_for_each(|offset| commit(stage, follower, offset))
+}
+
+/// The same for the abort of a transaction, which has the offset of another partition.
+pub(crate) fn abort_meets_a_commit(stage: &mut Stage) -> Result<(), String> {
+    let [leader, follower] = start(stage, ABORTS * COMMITS_PER_ABORT)?;
+    let (producer, mut offsets) = (Producer::new(&mut through(stage, leader), false)?, 1..);
+    slow_down(stage, [leader, follower]);
+    for _ in 0..ABORTS {
+        producer.add_offset(&mut through(stage, leader), 1, 1)?;
+        let (api, request) = producer.end_request(false);
+        let mut abort = through(stage, leader).send(api, &request);
+        for (_, offset) in (0..COMMITS_PER_ABORT).zip(&mut offsets) {
+            commit(stage, follower, offset)?;
+        }
+        stage.answer(&mut abort)?;
     }
     Ok(())
+}
+
+/// The follower's writes take a while, and the leader learns late what the standby has.
+fn slow_down(stage: &Stage, [leader, follower]: [usize; 2]) {
+    let standby = standby(stage).to_owned();
+    let slow_writes = (process(follower), standby.clone(), Failure::Delay(Duration::from_millis(30)));
+    network::set_failures([slow_writes, (standby, process(leader), DELAY)].into_iter());
+}
+
+fn commit(stage: &mut Stage, instance: usize, offset: i64) -> Result<(), String> {
+    through(stage, instance).commit(TOPIC, 0, offset)?;
+    stage.machine.run_for(stage.rng.ms(0, 60));
+    check(stage, 0, offset)
 }
 
 /// Each partition gets at least so many records. Returns the leader and a follower.
@@ -123,13 +150,13 @@ impl Producer {
 
     /// Returns the producer of the next transaction.
     fn commit(self, client: &mut Client<'_>) -> Result<Self, String> {
-        let (api, request) = self.commit_request();
+        let (api, request) = self.end_request(true);
         let answer = client.call(api, &request)?;
         Ok(if self.is_version_2 { Self::of(&answer, true) } else { self })
     }
 
-    fn commit_request(self) -> ((ApiKey, i16), Struct) {
-        ((ApiKey::END_TXN, if self.is_version_2 { 5 } else { 3 }), self.signed().with("Committed", true))
+    fn end_request(self, is_commit: bool) -> ((ApiKey, i16), Struct) {
+        ((ApiKey::END_TXN, if self.is_version_2 { 5 } else { 3 }), self.signed().with("Committed", is_commit))
     }
 
     fn of(answer: &Struct, is_version_2: bool) -> Self {

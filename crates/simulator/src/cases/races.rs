@@ -23,6 +23,7 @@ pub(super) const ALL: &[Case] = &[
     own("commit-overtakes-a-note", near_fleet, slow_standby::commit_overtakes_a_note),
     own("commit-is-resent-elsewhere", near_fleet, slow_standby::commit_is_resent_elsewhere),
     own("refresh-meets-a-commit", near_fleet, slow_standby::refresh_meets_a_commit),
+    own("abort-meets-a-commit", near_fleet, slow_standby::abort_meets_a_commit),
     // The successor has ended its own copier at the fence, and still has to find the copies of the last second.
     case(
         "leader-stops-amid-a-failover",

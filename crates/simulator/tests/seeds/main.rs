@@ -323,6 +323,7 @@ fn no_race_has_a_violation() {
         "abort-follows-a-replay-and-a-restart",
         "commit-overtakes-a-note",
         "refresh-meets-a-commit",
+        "abort-meets-a-commit",
         "commit-is-resent-elsewhere",
     ] {
         simulate(&format!("--case {case} --seeds 0..4"));

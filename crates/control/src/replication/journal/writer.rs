@@ -447,7 +447,11 @@ impl Writer {
             && link.is_awaited()
             && let Some((_, marks)) = &link.synchronous
         {
-            self.settling.get_or_insert_with(|| (marks.ask(Job::Offsets), before));
+            let job = |journal: &Journal| {
+                let owed = journal.owed.iter().filter(|owed| owed.since < before);
+                Job::records(None, owed.map(|owed| &owed.offsets))
+            };
+            self.settling.get_or_insert_with(|| (marks.ask(link.journal.read(job)), before));
         }
     }
 

@@ -1,4 +1,4 @@
-//! A barrier: the offsets of all groups, and then the ends of all covered logs. A standby gets those offsets only after those records.
+//! A barrier: the offsets of groups, and then the ends of all covered logs. A standby gets those offsets only after those records.
 //!
 //! The requests of a transaction may have passed any instance, or a former process. So the active cluster is asked, and no memory.
 
@@ -22,7 +22,7 @@ use std::{
 
 /// What the active cluster has had at one time.
 pub(super) struct Barrier {
-    pub(super) offsets: Arc<ByGroup<Commits>>,
+    offsets: Arc<ByGroup<Commits>>,
     /// The logs whose copy may be shorter.
     ends: Vec<End>,
 }
@@ -34,16 +34,20 @@ struct End {
 }
 
 impl Barrier {
-    /// `committers`: the producers whose commits it has to include.
+    /// One for all these jobs.
     pub(super) async fn read(
         standby: &Standby,
         source: &mut Coordinators,
-        committers: &[i64],
-        is_joining: bool,
+        jobs: &[&Job],
     ) -> Result<Self, Fault> {
-        let is_complete = await_markers(&mut source.brokers, committers).await?;
-        let offsets = standby.read_offsets(source, !is_complete).await?;
-        if is_joining || standby.link.around.facts.is_some() {
+        let committers = Vec::from_iter(jobs.iter().filter_map(|job| job.producer()));
+        let is_complete = await_markers(&mut source.brokers, &committers).await?;
+        let groups = match named_groups(jobs) {
+            Some(groups) => groups,
+            None => source.list().await?,
+        };
+        let offsets = standby.read_offsets(source, &groups, !is_complete).await?;
+        if jobs.contains(&&Job::Everything) || standby.link.around.facts.is_some() {
             // Only another instance may know a new topic, or none if its creation has not waited.
             let (side, mut admin) = source.brokers.controller().await?;
             let mut observed = side.ask(admin.observe(None)).await?.topics;
@@ -64,17 +68,38 @@ impl Barrier {
 
     /// A commit waits for an open transaction only in a partition that its own producer writes to, or where another commit lies behind it.
     pub(super) fn needs(&self, job: &Job) -> Vec<Need> {
-        let need = |End { need, open }: &End| match (job, open) {
-            (Job::Transaction(id), Some((_, producers))) if producers.contains(id) => need.clone(),
-            (Job::Everything, _) | (Job::Transaction(_), None) => need.clone(),
-            _ => Need {
+        let need = |End { need, open }: &End| match (job.producer(), open) {
+            _ if *job == Job::Everything => need.clone(),
+            (Some(id), Some((_, producers))) if producers.contains(&id) => need.clone(),
+            (producer, _) => Need {
                 number: open.as_ref().map_or(need.number, |open| open.0.min(need.number)),
-                is_write: matches!(job, Job::Transaction(_)),
+                is_write: producer.is_some(),
                 ..need.clone()
             },
         };
         self.ends.iter().map(need).collect()
     }
+
+    /// Those that a job copies.
+    pub(super) fn offsets(&self, job: &Job) -> Arc<ByGroup<Commits>> {
+        let Job::Records { offsets: named, .. } = job else { return self.offsets.clone() };
+        let found = named.iter().filter_map(|(group, logs)| {
+            let mut commits = self.offsets.get(group)?.clone();
+            commits.retain(|log, _| logs.contains(log));
+            Some((group.clone(), commits))
+        });
+        Arc::new(found.collect())
+    }
+}
+
+/// `None`: a job concerns all groups.
+fn named_groups(jobs: &[&Job]) -> Option<Vec<Arc<str>>> {
+    let mut groups = BTreeSet::new();
+    for job in jobs {
+        let Job::Records { offsets, .. } = job else { return None };
+        groups.extend(offsets.keys().cloned());
+    }
+    Some(Vec::from_iter(groups))
 }
 
 /// Each of these topics with each producer that has written to it.

@@ -38,17 +38,22 @@ const MEMBERS_STAY: Duration = Duration::from_secs(5);
 /// Faults count as one while no more time lies between them: a client retries sooner.
 const SAME_FAULT: Duration = Duration::from_secs(2);
 
-/// Each kind has a task, so that no plain commit waits for a barrier.
+/// Each kind has a task, so that no errand waits for a slower kind.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
+    /// Without a barrier.
     Commits,
-    Barriers,
+    /// With a barrier for the offsets that it names.
+    Records,
+    AllGroups,
 }
 
 struct Runner {
     standby: Standby,
     kind: Kind,
     started: Now,
+    /// For each step of the present round.
+    deadline: Duration,
     source: Coordinators,
     target: Coordinators,
     /// Oldest first.
@@ -83,6 +88,7 @@ pub(super) async fn run(standby: Standby, kind: Kind) {
         standby: standby.clone(),
         kind,
         started: link.now(),
+        deadline: standby.timeout(),
         source,
         target,
         pending: Vec::new(),
@@ -124,6 +130,17 @@ pub(super) async fn run(standby: Standby, kind: Kind) {
     }
 }
 
+impl Kind {
+    fn of(job: &Job) -> Option<Self> {
+        match job {
+            Job::Commit(..) => Some(Self::Commits),
+            Job::Records { .. } => Some(Self::Records),
+            Job::Transaction(_) | Job::Stable | Job::Everything => Some(Self::AllGroups),
+            Job::Note(_) => None,
+        }
+    }
+}
+
 impl Pending {
     /// Whether it is a commit that may concern a refused topic.
     fn is_refused(&self, standby: &Standby) -> bool {
@@ -145,8 +162,9 @@ impl Runner {
         let Standby { link, marks, .. } = &self.standby;
         tracing::debug!(%fault, "offsets are copied later");
         (if is_standbys { &link.target } else { &link.source }.look_up)(&[]);
-        let has_client =
-            || marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..) | Job::Transaction(_)));
+        let has_client = || {
+            marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..)) || of.job.producer().is_some())
+        };
         let (is_refused, timeout) = (fault.is_lasting(), self.standby.timeout());
         let why = format!("offsets cannot be copied: {}", fault.words());
         match (is_refused, is_standbys) {
@@ -169,25 +187,21 @@ impl Runner {
         let ready = Vec::from_iter(ready.filter_map(|of| Some((of.errand.upgrade()?, of.offsets.clone()))));
         let Some((_, newest)) = ready.last() else { return Ok(false) };
         let mut due = Due::new();
-        for (errand, _) in &ready {
+        for (errand, offsets) in &ready {
             match &errand.job {
+                Job::Records { .. } => add_noted(&mut due, offsets.iter()),
                 Job::Commit(group, logs) => {
                     due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)));
                 }
                 // Its group may have been rewound since it last had these offsets.
                 Job::Transaction(_) if !self.standby.link.has_journal() => self.written = Arc::default(),
-                Job::Transaction(_) | Job::Offsets | Job::Note(_) => {}
+                Job::Transaction(_) | Job::Note(_) => {}
                 // Entries may have expired or been lost there.
                 Job::Stable | Job::Everything => self.written = Arc::default(),
             }
         }
-        for (group, commits) in
-            newest.iter().filter(|(group, of)| !of.is_empty() && self.written.get(*group) != Some(of))
-        {
-            due.insert(
-                group.clone(),
-                commits.iter().map(|(log, commit)| (log.clone(), Some(commit))).collect(),
-            );
+        if self.kind == Kind::AllGroups {
+            add_noted(&mut due, newest.iter().filter(|(group, of)| self.written.get(*group) != Some(of)));
         }
         // A refresh leaves it to the copy of commits to tell a reset from a loss.
         let may_lower = ready.iter().any(|(errand, _)| errand.job != Job::Stable);
@@ -210,6 +224,9 @@ impl Runner {
 
     async fn take_new(&mut self) -> Result<(), Failure> {
         let mut new = self.standby.marks.errands();
+        let has_client =
+            self.kind != Kind::AllGroups || new.iter().any(|of| matches!(of.job, Job::Transaction(_)));
+        self.deadline = if has_client { self.standby.timeout() } else { self.standby.patience() };
         // The others are done, or have gone to a helper. A weak reference keeps its address from being used again.
         keep_open_and_new(
             &mut self.pending,
@@ -217,29 +234,24 @@ impl Runner {
             &mut new,
             |errand| Arc::as_ptr(errand).addr(),
         );
-        new.retain(|errand| {
-            matches!(errand.job, Job::Commit(..)) == (self.kind == Kind::Commits)
-                && !matches!(errand.job, Job::Note(_))
-        });
+        new.retain(|errand| Kind::of(&errand.job) == Some(self.kind));
         let mut barrier = None;
-        if self.kind == Kind::Barriers && !new.is_empty() {
-            let committers = Vec::from_iter(
-                new.iter().filter_map(|of| if let Job::Transaction(id) = of.job { Some(id) } else { None }),
-            );
-            let is_joining = new.iter().any(|of| matches!(of.job, Job::Everything));
-            let reading = Barrier::read(&self.standby, &mut self.source, &committers, is_joining);
-            barrier = Some(on(&self.standby, &self.standby.link.source, reading).await?);
+        if self.kind != Kind::Commits && !new.is_empty() {
+            let jobs = Vec::from_iter(new.iter().map(|errand| &errand.job));
+            let reading = Barrier::read(&self.standby, &mut self.source, &jobs);
+            barrier = Some(on(&self.standby, self.deadline, &self.standby.link.source, reading).await?);
         }
         self.pending.extend(new.iter().map(|errand| {
-            let (needs, offsets) =
-                barrier.as_ref().map(|of| (of.needs(&errand.job), of.offsets.clone())).unwrap_or_default();
-            let committer = if let Job::Transaction(id) = errand.job { Some(id) } else { None };
+            let (needs, offsets) = barrier
+                .as_ref()
+                .map(|of| (of.needs(&errand.job), of.offsets(&errand.job)))
+                .unwrap_or_default();
             Pending {
                 errand: Arc::downgrade(errand),
                 needs,
                 obstacle: Obstacle::default(),
                 offsets,
-                committer,
+                committer: errand.job.producer(),
                 has_written: BTreeMap::new(),
             }
         }));
@@ -255,11 +267,17 @@ impl Runner {
         if topics.is_empty() {
             return;
         }
-        let writers =
-            match on(standby, &standby.link.source, writers_of(&mut self.source.brokers, &topics)).await {
-                Ok(writers) => writers,
-                Err(Failure(fault, _)) => return tracing::debug!(%fault, "commits of transactions wait"),
-            };
+        let writers = match on(
+            standby,
+            self.deadline,
+            &standby.link.source,
+            writers_of(&mut self.source.brokers, &topics),
+        )
+        .await
+        {
+            Ok(writers) => writers,
+            Err(Failure(fault, _)) => return tracing::debug!(%fault, "commits of transactions wait"),
+        };
         for Pending { committer, has_written, .. } in &mut self.pending {
             let Some(producer) = *committer else { continue };
             let verdict =
@@ -272,8 +290,8 @@ impl Runner {
         let (standby, link, groups) =
             (&self.standby, &self.standby.link, Vec::from_iter(due.keys().cloned()));
         // Every commit reaches the active cluster first, so in this order none is undone.
-        let found = on(standby, &link.target, self.target.read(&groups, false)).await?;
-        let present = on(standby, &link.source, self.source.read(&groups, false)).await?;
+        let found = on(standby, self.deadline, &link.target, self.target.read(&groups, false)).await?;
+        let present = on(standby, self.deadline, &link.source, self.source.read(&groups, false)).await?;
         let mut changed = ByGroup::<Commits>::new();
         for (group, logs) in due {
             let plan = Plan::new(link, &group);
@@ -296,14 +314,19 @@ impl Runner {
         let _writing = link.begin_write().await;
         let mut outcome = Ok(());
         for (group, mut answer) in
-            on(standby, &link.target, self.target.call(Call::Write, changed.clone())).await?
+            on(standby, self.deadline, &link.target, self.target.call(Call::Write, changed.clone())).await?
         {
             let members = &link.around.members;
             if let Some(placeholder) =
                 members.placeholder(&link.target.cluster.name, &group).filter(|_| answer.is_err())
             {
-                on(standby, &link.target, self.target.write_as(placeholder, &group, &changed[&group]))
-                    .await?;
+                on(
+                    standby,
+                    self.deadline,
+                    &link.target,
+                    self.target.write_as(placeholder, &group, &changed[&group]),
+                )
+                .await?;
                 answer = Ok(Commits::new());
             }
             // A placeholder that is joining gets its name in a moment.
@@ -320,7 +343,7 @@ impl Runner {
                     let why = format!("group {group} has members there, so only they can commit");
                     outcome = outcome.and(Err(link.target.transient(&why)));
                 } else if link.now() >= self.started + MEMBERS_STAY || link.is_awaited() {
-                    on(standby, &link.target, self.target.remove_members(&group)).await?;
+                    on(standby, self.deadline, &link.target, self.target.remove_members(&group)).await?;
                 }
             }
             outcome = outcome.and(link.target.part(Some(answer)).map(drop));
@@ -363,6 +386,13 @@ impl Runner {
     }
 }
 
+fn add_noted<'a>(due: &mut Due<'a>, offsets: impl Iterator<Item = (&'a Arc<str>, &'a Commits)>) {
+    for (group, commits) in offsets.filter(|(_, commits)| !commits.is_empty()) {
+        let noted = commits.iter().map(|(log, commit)| (log.clone(), Some(commit)));
+        due.entry(group.clone()).or_default().extend(noted);
+    }
+}
+
 /// Leaves in `known` what is also in `all`, and in `all` what is not in `known`. Both keep their order.
 fn keep_open_and_new<K, A>(
     known: &mut Vec<K>,
@@ -380,10 +410,11 @@ fn keep_open_and_new<K, A>(
 /// Gives the requests to one cluster their deadline.
 fn on<T>(
     standby: &Standby,
+    deadline: Duration,
     side: &Side,
     work: impl Future<Output = Result<T, Fault>>,
 ) -> impl Future<Output = Result<T, Failure>> {
-    let work = timeout(standby.timeout(), Box::pin(work));
+    let work = timeout(deadline, Box::pin(work));
     async move {
         let why = "no result in time: a transaction with offsets has not ended, or a broker is slow";
         let outcome = work.await.unwrap_or_else(|_| Err(side.transient(why)));

@@ -127,8 +127,11 @@ impl Standby {
         };
         let Ok(generation) = step(TopicInput::Await).await else { return };
         let errands = Vec::from_iter(self.present().awaited_marks().map(|marks| marks.ask(Job::Everything)));
-        match timeout(self.timeout(), until(|waker| errands.iter().all(|errand| errand.is_done(Some(waker)))))
-            .await
+        match timeout(
+            self.patience(),
+            until(|waker| errands.iter().all(|errand| errand.is_done(Some(waker)))),
+        )
+        .await
         {
             Ok(()) => drop(step(TopicInput::CaughtUp(generation)).await),
             Err(_) => self.vote(Vote::TopicsBehind(

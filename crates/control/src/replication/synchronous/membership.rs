@@ -26,8 +26,6 @@ use tokio::{
 
 /// The pause between two attempts to join, at first and at most.
 const RETRY: [Duration; 2] = [Duration::from_millis(50), Duration::from_millis(500)];
-/// An attempt finds the mark of each partition anew. For each so many it gets one more timeout, and one more pause follows it.
-const MANY_PARTITIONS: usize = 10_000;
 /// Time between two copies of all offsets. That also finds a partition without a copy that no client uses.
 const REFRESH: Duration = Duration::from_secs(10);
 /// A wait is checked so often within the timeout.
@@ -56,13 +54,16 @@ pub(super) async fn join(standby: Standby) {
             });
             let has_stayed = timeout(REFRESH, has_left).await.is_err();
             if has_stayed && link.view().share.leads {
-                standby.finishes(Job::Stable, standby.timeout()).await;
+                standby.finishes(Job::Stable).await;
             }
         } else if link.view().share.leads
             && link.is_up()
             && let Err(why) = standby.enter(&mut target).await
         {
-            standby.marks.forget(|_| true);
+            // That wakes all idle partitions. So a large copy leaves it to its next trial, unless needs are left.
+            if standby.size() == 0 || !standby.marks.wanted().is_empty() {
+                standby.marks.forget(|_| true);
+            }
             standby.vote(Vote::Behind(why));
         }
         sleep(pause * (1 + standby.size())).await;
@@ -159,14 +160,15 @@ impl Standby {
         if self.link.has_journal() {
             adoption::prepare(self, target).await.map_err(Fault::words)?;
         }
-        if let size @ 1.. = self.size() {
-            // The time for that says nothing about the pace of the copy, so it comes before the trial.
-            self.finishes(Job::Stable, self.timeout() * size).await;
+        if self.size() > 0 {
+            // The time to find each mark anew says nothing about the pace of the copy, so it comes before the trial.
+            self.marks.forget(|_| true);
+            self.finishes(Job::Stable).await;
         }
         tokio::select! {
             biased;
             caught_up = self.catch_up() => caught_up?,
-            () = Box::pin(self.until_only_transactions_are_left()) => {}
+            ended = Box::pin(self.watch_trial()) => ended?,
         }
         let (reply, confirmed) = oneshot::channel();
         self.vote(Vote::Await(reply));
@@ -182,30 +184,34 @@ impl Standby {
         Ok(())
     }
 
-    /// The partitions of the copy, in units of [`MANY_PARTITIONS`].
-    fn size(&self) -> u32 {
-        u32::try_from(self.link.partitions().len() / MANY_PARTITIONS).unwrap_or(0)
-    }
-
     async fn catch_up(&self) -> Result<(), String> {
-        if !Rule::CatchUp.holds() || self.finishes(Job::Everything, self.timeout()).await {
+        if !Rule::CatchUp.holds() || self.finishes(Job::Everything).await {
             return Ok(());
         }
-        Err(match self.marks.wanted().pop_first() {
-            Some(((log, _), _)) => self.reason(&log, "the copy is behind, or waits for an open transaction"),
-            None => "the offsets of groups are not copied yet".into(),
-        })
+        Err(self.obstacle())
     }
 
-    /// Ends a trial that [may skip](pointsman_core::log::synchronous::Synchronous::trial_skips_transactions) open transactions, when the
+    fn obstacle(&self) -> String {
+        match self.marks.wanted().pop_first() {
+            Some(((log, _), _)) => self.reason(&log, "the copy is behind, or waits for an open transaction"),
+            None => "the offsets of groups are not copied yet".into(),
+        }
+    }
+
+    /// Ends a trial early. It fails when records take longer than a client would wait. If it
+    /// [may skip](pointsman_core::log::synchronous::Synchronous::trial_skips_transactions) open transactions, it passes when the
     /// copy has reached the last stable offset wherever it is behind.
-    async fn until_only_transactions_are_left(&self) {
+    async fn watch_trial(&self) -> Result<(), String> {
+        let mut checks = 0;
         loop {
             sleep(self.timeout() / CHECKS).await;
-            if !self.present().trial_skips_transactions() {
+            let waits = self.marks.wanted();
+            checks += u32::from(!waits.is_empty());
+            if checks > CHECKS {
+                return Err(self.obstacle());
+            } else if !self.present().trial_skips_transactions() {
                 continue;
             }
-            let waits = self.marks.wanted();
             let sources = self
                 .ask_sources(waits.iter().map(|(of, wanted)| (of.0.clone(), wanted.number)).collect())
                 .await;
@@ -214,14 +220,14 @@ impl Standby {
                 _ => false,
             };
             if !waits.is_empty() && waits.keys().all(is_held_back) {
-                return;
+                return Ok(());
             }
         }
     }
 
-    async fn finishes(&self, job: Job, patience: Duration) -> bool {
+    async fn finishes(&self, job: Job) -> bool {
         let errand = self.marks.ask(job);
-        timeout(patience, until(|waker| errand.is_done(Some(waker)))).await.is_ok()
+        timeout(self.patience(), until(|waker| errand.is_done(Some(waker)))).await.is_ok()
     }
 
     pub(super) fn reason(&self, log @ (topic, index): &TopicPartition, otherwise: &str) -> String {

@@ -40,6 +40,8 @@ use std::{
 
 /// Time between two further polls of the ends at a switch.
 const ENDS_PAUSE: Duration = Duration::from_millis(20);
+/// A barrier of all groups and partitions takes one more timeout for each so many partitions.
+const MANY_PARTITIONS: usize = 10_000;
 
 /// What these tasks share.
 #[derive(Clone)]
@@ -53,8 +55,9 @@ struct Standby {
 pub(super) fn start(link: &Arc<Link>) {
     let (Some(standby), tasks) = (Standby::of(link), &link.around.tasks) else { return };
     tasks.spawn(watch::run(standby.clone()));
-    tasks.spawn(errands::run(standby.clone(), errands::Kind::Commits));
-    tasks.spawn(errands::run(standby.clone(), errands::Kind::Barriers));
+    for kind in [errands::Kind::Commits, errands::Kind::Records, errands::Kind::AllGroups] {
+        tasks.spawn(errands::run(standby.clone(), kind));
+    }
     if link.has_journal() {
         tasks.spawn(notes::run(standby.clone()));
     }
@@ -91,6 +94,16 @@ impl Standby {
         self.present().copy.synchronous.timeout
     }
 
+    /// The partitions of the copy, in units of [`MANY_PARTITIONS`].
+    fn size(&self) -> u32 {
+        u32::try_from(self.link.partitions().len() / MANY_PARTITIONS).unwrap_or(0)
+    }
+
+    /// The time for a barrier that no client waits for.
+    fn patience(&self) -> Duration {
+        self.timeout() * (1 + self.size())
+    }
+
     fn partitions_by_leader(&self) -> Result<BTreeMap<i32, Vec<TopicPartition>>, Fault> {
         let mut led = BTreeMap::<i32, Vec<TopicPartition>>::new();
         for log in self.link.watched_partitions() {
@@ -99,14 +112,14 @@ impl Standby {
         Ok(led)
     }
 
-    /// The offsets of all groups for the covered topics. Afterwards the transactions that have committed them have all their markers.
+    /// The offsets of these groups for the covered topics. Afterwards the transactions that have committed them have all their markers.
     async fn read_offsets(
         &self,
         source: &mut Coordinators,
+        groups: &[Arc<str>],
         only_stable: bool,
     ) -> Result<ByGroup<Commits>, Fault> {
-        let groups = source.list().await?;
-        let mut offsets = source.read(&groups, only_stable).await?;
+        let mut offsets = source.read(groups, only_stable).await?;
         offsets.values_mut().for_each(|commits| commits.retain(|log, _| self.link.awaits_commits(log)));
         offsets.retain(|_, commits| !commits.is_empty());
         if !offsets.is_empty() {

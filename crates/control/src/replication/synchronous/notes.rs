@@ -71,7 +71,7 @@ impl Notary {
                 // The successor goes on from what the coordinator has made of the last transaction.
                 self.await_seal(former).await;
                 if journal.read(|journal| journal.due_offsets(former.0).any(|offsets| !offsets.is_empty())) {
-                    self.complete(vec![Job::Transaction(former.0)]).await;
+                    self.complete(vec![self.noted(former.0)]).await;
                 }
                 note.event = Event::Replaced(Some(began));
             }
@@ -115,7 +115,8 @@ impl Notary {
         // Only a barrier finds what has not waited: batches in flight at an abort, and all from before the standby has joined.
         let needs_barrier = phase == Phase::Aborted || subject.is_none() || !is_in_sync;
         if needs_barrier {
-            self.complete(vec![Job::Transaction(id)]).await;
+            let job = if phase == Phase::Aborted { self.noted(id) } else { Job::Transaction(id) };
+            self.complete(vec![job]).await;
         }
         self.await_seal(note.producer).await;
         let is_open =
@@ -156,6 +157,11 @@ impl Notary {
         }
     }
 
+    /// A barrier for the offsets that the journal has of a producer.
+    fn noted(&self, id: i64) -> Job {
+        self.standby.link.journal.read(|journal| Job::records(Some(id), journal.due_offsets(id)))
+    }
+
     async fn copy_offsets(&self, id: i64) {
         let link = &self.standby.link;
         let commits = link.journal.read(|journal| {
@@ -167,7 +173,7 @@ impl Notary {
         });
         if !commits.is_empty() {
             let are_visible = await_markers(&mut *self.source.lock().await, &[id]).await == Ok(true);
-            self.complete(if are_visible { commits } else { vec![Job::Transaction(id)] }).await;
+            self.complete(if are_visible { commits } else { vec![self.noted(id)] }).await;
         }
     }
 
@@ -176,7 +182,7 @@ impl Notary {
         let (standby, journal) = (&self.standby, &self.standby.link.journal);
         let sealed = || journal.until(move |journal| !journal.has_open(producer));
         while timeout(standby.timeout() / 2, sealed()).await.is_err() {
-            self.complete(vec![Job::Transaction(producer.0)]).await;
+            self.complete(vec![Job::records(Some(producer.0), [])]).await;
             if timeout(standby.timeout() / 2, sealed()).await.is_err() {
                 standby.complain_unless_rescued(Overdue::Standby(format!(
                     "the journal lacks a marker of producer {}",

@@ -1,9 +1,12 @@
 //! How far a standby has each log, and what answers are waiting for. A copier raises the marks, which wakes the sessions.
 
-use crate::{TopicPartition, log::journal::Note};
+use crate::{
+    TopicPartition,
+    log::journal::{GroupOffsets, Note},
+};
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ops::{Range, RangeBounds, RangeInclusive},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::Waker,
@@ -43,10 +46,15 @@ pub struct Wanted {
 pub enum Job {
     /// The offsets of a group for these partitions.
     Commit(Arc<str>, Vec<TopicPartition>),
-    /// What the producer with this id on the active cluster has just committed.
+    /// What the producer with this id on the active cluster has just committed, if no journal names its offsets.
     Transaction(i64),
-    /// The offsets that have changed, each after the records of its transaction.
-    Offsets,
+    /// The present records with their markers, and then only these offsets. A write of others could undo a newer commit.
+    Records {
+        /// The producer whose transaction has to end first.
+        producer: Option<i64>,
+        /// By group.
+        offsets: BTreeMap<Arc<str>, BTreeSet<TopicPartition>>,
+    },
     /// All partitions with their stable records, and all offsets.
     Stable,
     /// Also the records behind open transactions.
@@ -114,6 +122,26 @@ struct Epochs {
 struct Waiting {
     wanted: Wanted,
     tasks: Vec<(i64, Waker)>,
+}
+
+impl Job {
+    /// [`Job::Records`] for the offsets that a journal names.
+    pub fn records<'a>(producer: Option<i64>, noted: impl IntoIterator<Item = &'a GroupOffsets>) -> Self {
+        let mut offsets = BTreeMap::<Arc<str>, BTreeSet<TopicPartition>>::new();
+        for (group, commits) in noted.into_iter().flatten() {
+            offsets.entry(group.clone()).or_default().extend(commits.iter().map(|(log, ..)| log.clone()));
+        }
+        Self::Records { producer, offsets }
+    }
+
+    /// The producer that waits for a barrier.
+    pub fn producer(&self) -> Option<i64> {
+        match self {
+            Self::Transaction(id) => Some(*id),
+            Self::Records { producer, .. } => *producer,
+            Self::Commit(..) | Self::Stable | Self::Everything | Self::Note(_) => None,
+        }
+    }
 }
 
 impl Marks {
@@ -430,7 +458,7 @@ mod tests {
             // A cancelled errand shows whether the list was walked.
             drop(marks.ask(Job::Stable));
             let before = listed();
-            waiting.push(marks.ask(Job::Offsets));
+            waiting.push(marks.ask(Job::Everything));
             visits += if listed() <= before { before } else { 0 };
         }
 
@@ -479,7 +507,7 @@ mod tests {
     #[test]
     fn cancelled_errands_do_not_pile_up() {
         let marks = Marks::default();
-        let waiting = Vec::from_iter((0..10).map(|_| marks.ask(Job::Offsets)));
+        let waiting = Vec::from_iter((0..10).map(|_| marks.ask(Job::Everything)));
 
         (0..1_000).for_each(|_| drop(marks.ask(Job::Stable)));
 

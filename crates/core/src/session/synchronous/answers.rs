@@ -148,7 +148,7 @@ impl Session {
                 // It names no high watermark, so a barrier finds the markers.
                 let needs_markers = synchronous.has_journal()
                     && reading.partitions(FETCHED).any(|(_, entry)| has_transaction(entry));
-                held.job = needs_markers.then_some(Job::Offsets);
+                held.job = needs_markers.then(|| Job::records(None, []));
                 held.needs =
                     reading.needs(FETCHED, |of, open| open.map_or(end(of), |open| open.number(end(of))));
             }

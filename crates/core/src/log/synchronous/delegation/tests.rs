@@ -96,7 +96,7 @@ fn after_an_election_only_a_copy_that_the_helper_has_checked_counts() {
 #[test]
 fn a_job_stays_with_its_helper_until_that_leaves_the_fleet() {
     let ((mut asker, mut helper), mut next) = (pair(), Instance::new("z"));
-    let _errand = asker.marks.ask(Job::Offsets);
+    let _errand = asker.marks.ask(Job::Stable);
     exchange(&mut asker, &mut helper, Now::ZERO);
 
     exchange(&mut asker, &mut next, DELEGATION_REPEAT);
@@ -110,13 +110,13 @@ fn a_job_stays_with_its_helper_until_that_leaves_the_fleet() {
 #[test]
 fn a_job_ends_when_its_client_has_gone_or_its_instance_is_silent() {
     let (mut asker, mut helper) = pair();
-    let mut errands = vec![asker.marks.ask(Job::Offsets), asker.marks.ask(Job::Transaction(1))];
+    let mut errands = vec![asker.marks.ask(Job::Stable), asker.marks.ask(Job::Transaction(1))];
     exchange(&mut asker, &mut helper, Now::ZERO);
 
     errands.pop();
     exchange(&mut asker, &mut helper, DELEGATION_REPEAT);
 
-    assert_eq!(Vec::from_iter(helper.marks.errands().iter().map(|of| of.job.clone())), [Job::Offsets]);
+    assert_eq!(Vec::from_iter(helper.marks.errands().iter().map(|of| of.job.clone())), [Job::Stable]);
     helper.poll(None, DELEGATION_REPEAT + DELEGATION_SILENCE);
     assert!(helper.marks.errands().is_empty());
 }
@@ -124,7 +124,7 @@ fn a_job_ends_when_its_client_has_gone_or_its_instance_is_silent() {
 #[test]
 fn a_helper_that_was_paused_beyond_its_permit_begins_no_job_from_before() {
     let (mut asker, mut helper) = pair();
-    let _errand = asker.marks.ask(Job::Offsets);
+    let _errand = asker.marks.ask(Job::Stable);
     let questions = asker.poll(Some(&helper), Now::ZERO);
     helper.receive(&asker, &questions, Now::ZERO);
 
