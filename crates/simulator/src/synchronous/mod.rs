@@ -48,8 +48,8 @@ struct Day {
     trouble: Option<(Trouble, Duration)>,
     /// The place among the incidents of the failover whose cluster is still lost.
     outage: Option<usize>,
-    /// A cluster has hung with requests of an instance that has crashed since.
-    has_orphans: bool,
+    /// The clusters that have hung with requests of an instance that has crashed since, until they rejoin.
+    with_orphans: Vec<&'static str>,
     /// The clients so far.
     clients: usize,
 }
@@ -92,7 +92,7 @@ impl Day {
             incidents: Vec::new(),
             trouble: None,
             outage: None,
-            has_orphans: false,
+            with_orphans: Vec::new(),
             clients: 0,
         };
         [LOG, OUTPUT].iter().try_for_each(|topic| day.stage.create_topic(0, topic, PARTITIONS, false))?;
@@ -197,7 +197,7 @@ impl Day {
         if let Some(after) = crash {
             self.stage.machine.run_for(after);
             self.crash()?;
-            self.has_orphans |= hangs;
+            self.with_orphans.extend(hangs.then_some(self.clusters[0]));
         }
         Ok(since)
     }
@@ -270,9 +270,12 @@ impl Day {
     /// An orphaned request can open a transaction that no instance knows, and only its time-out ends that
     /// (`docs/decisions/0051-interrupted-transactions.md`).
     fn await_rejoin(&mut self, problem: &str, is_met: fn(&Value) -> bool) -> Result<(), String> {
+        let standby = self.clusters[1];
+        let has_orphans = self.with_orphans.contains(&standby);
+        self.with_orphans.retain(|cluster| *cluster != standby);
         let Err(why) = self.wait(problem, is_met) else { return Ok(()) };
         let copies = self.stage.get(0, "/v1/virtual-clusters/main/replication").unwrap_or_default();
-        if !self.has_orphans || !copies.to_string().contains(OPEN_ON_STANDBY) {
+        if !has_orphans || !copies.to_string().contains(OPEN_ON_STANDBY) {
             return Err(why);
         }
         self.stage.machine.run_for(LONGEST_TRANSACTION);
