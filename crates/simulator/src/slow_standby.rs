@@ -72,13 +72,13 @@ pub(crate) fn refresh_meets_a_commit(stage: &mut Stage) -> Result<(), String> {
     (1..=COMMITS).try_for_each(|offset| commit(stage, follower, offset))
 }
 
-/// The same for the abort of a transaction, which has the offset of another partition.
+/// The same for the abort of a transaction, which has offsets of that partition and of another.
 pub(crate) fn abort_meets_a_commit(stage: &mut Stage) -> Result<(), String> {
     let [leader, follower] = start(stage, ABORTS * COMMITS_PER_ABORT)?;
     let (producer, mut offsets) = (Producer::new(&mut through(stage, leader), false)?, 1..);
     slow_down(stage, [leader, follower]);
     for _ in 0..ABORTS {
-        producer.add_offset(&mut through(stage, leader), 1, 1)?;
+        (0..2).try_for_each(|index| producer.add_offset(&mut through(stage, leader), index, 1))?;
         let (api, request) = producer.end_request(false);
         let mut abort = through(stage, leader).send(api, &request);
         for (_, offset) in (0..COMMITS_PER_ABORT).zip(&mut offsets) {

@@ -26,13 +26,18 @@ use pointsman_core::{
     log::{
         OPEN, Rule, Span,
         copy::{Cursor, Fetched, Origins, Packed},
+        synchronous::Synchronous,
     },
     support::error::UNKNOWN_PRODUCER_ID,
 };
 use pointsman_wire::BatchHeader;
 use reading::{ALWAYS_FETCHED, IDLE_AFTER};
 use roster::{Exit, Kind, Roster, Route};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 use tokio::{runtime::Handle, sync::OwnedSemaphorePermit, time::timeout};
 
 /// More compressed bytes are packed on a thread of their own, so that no other lane waits for a codec.
@@ -73,6 +78,8 @@ struct Lane {
     idle_compared: i64,
     /// [`Marks::losses`](pointsman_core::log::synchronous::Marks::losses) when their marks were last looked at.
     lost_marks: u64,
+    /// What answers waited for then.
+    awaited: Weak<Synchronous>,
     checks: Checks,
 }
 
@@ -111,6 +118,7 @@ impl Lanes {
             idle: BTreeMap::new(),
             idle_compared: 0,
             lost_marks: 0,
+            awaited: Weak::new(),
             checks: Checks::default(),
         };
         link.around.tasks.spawn(lane.run(arrivals));

@@ -73,10 +73,11 @@ impl Copying {
         }
     }
 
-    /// Whether answers may wait for its mark, which was forgotten.
+    /// Whether answers may wait for its mark, which was forgotten. Those of an excepted topic are forgotten again and again.
     pub(super) fn lacks_mark(&self, link: &Link, log: &TopicPartition) -> bool {
         let marks = link.synchronous.as_ref().filter(|_| self.is_synchronous);
         marks.is_some_and(|(_, marks)| marks.relied_on(&(log.clone(), self.ids[0])) < 0)
+            && !link.is_excepted(&log.0)
     }
 
     /// Call it before a check of an idle partition.

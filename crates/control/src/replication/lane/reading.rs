@@ -15,6 +15,7 @@ use pointsman_core::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem::replace,
+    sync::Arc,
     time::Duration,
 };
 use tokio::time::sleep;
@@ -189,9 +190,7 @@ impl Lane {
         let link = &self.link;
         let is_idle =
             |log: &_, of: &Copying| now >= of.idle_at && is_copied(log, of) && !of.lacks_mark(link, log);
-        // The marks of an excepted topic are forgotten again and again, so it would not rest for long.
-        let resting =
-            self.partitions.iter().filter(|(log, of)| is_idle(log, of) && !link.is_excepted(&log.0));
+        let resting = self.partitions.iter().filter(|(log, of)| is_idle(log, of));
         if self.quiet.is_fetching()
             && (has_missed_records
                 || (self.partitions.len() > MANY_RESTING && resting.count() > MANY_RESTING))
@@ -218,11 +217,18 @@ impl Lane {
         let Some((_, marks)) = self.link.synchronous.as_ref().filter(|_| !self.idle.is_empty()) else {
             return;
         };
-        let losses = marks.losses();
-        if replace(&mut self.lost_marks, losses) != losses {
+        let (losses, awaited) =
+            (marks.losses(), self.link.view().synchronous.as_ref().map(Arc::downgrade).unwrap_or_default());
+        let has_losses = replace(&mut self.lost_marks, losses) != losses;
+        // A topic may no longer be excepted.
+        let has_other_topics = !replace(&mut self.awaited, awaited).ptr_eq(&self.awaited);
+        if has_losses || has_other_topics {
             // They are idle again as soon as they have it.
+            let busy = self.partitions.len();
             self.partitions.extend(self.idle.extract_if(.., |log, of| of.lacks_mark(&self.link, log)));
-            self.check_woken();
+            if self.partitions.len() > busy {
+                self.check_woken();
+            }
         }
     }
 }

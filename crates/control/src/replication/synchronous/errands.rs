@@ -52,8 +52,6 @@ struct Runner {
     standby: Standby,
     kind: Kind,
     started: Now,
-    /// For each step of the present round.
-    deadline: Duration,
     source: Coordinators,
     target: Coordinators,
     /// Oldest first.
@@ -88,7 +86,6 @@ pub(super) async fn run(standby: Standby, kind: Kind) {
         standby: standby.clone(),
         kind,
         started: link.now(),
-        deadline: standby.timeout(),
         source,
         target,
         pending: Vec::new(),
@@ -178,6 +175,11 @@ impl Runner {
         }
     }
 
+    /// For each step after a barrier. Answers must not wait longer for a standby that hangs.
+    fn deadline(&self) -> Duration {
+        if self.standby.link.is_awaited() { self.standby.timeout() } else { self.standby.patience() }
+    }
+
     /// Returns whether it has finished an errand.
     async fn round(&mut self) -> Result<bool, Failure> {
         self.take_new().await?;
@@ -224,9 +226,6 @@ impl Runner {
 
     async fn take_new(&mut self) -> Result<(), Failure> {
         let mut new = self.standby.marks.errands();
-        let has_client =
-            self.kind != Kind::AllGroups || new.iter().any(|of| matches!(of.job, Job::Transaction(_)));
-        self.deadline = if has_client { self.standby.timeout() } else { self.standby.patience() };
         // The others are done, or have gone to a helper. A weak reference keeps its address from being used again.
         keep_open_and_new(
             &mut self.pending,
@@ -239,7 +238,8 @@ impl Runner {
         if self.kind != Kind::Commits && !new.is_empty() {
             let jobs = Vec::from_iter(new.iter().map(|errand| &errand.job));
             let reading = Barrier::read(&self.standby, &mut self.source, &jobs);
-            barrier = Some(on(&self.standby, self.deadline, &self.standby.link.source, reading).await?);
+            barrier =
+                Some(on(&self.standby, self.standby.patience(), &self.standby.link.source, reading).await?);
         }
         self.pending.extend(new.iter().map(|errand| {
             let (needs, offsets) = barrier
@@ -269,7 +269,7 @@ impl Runner {
         }
         let writers = match on(
             standby,
-            self.deadline,
+            self.deadline(),
             &standby.link.source,
             writers_of(&mut self.source.brokers, &topics),
         )
@@ -290,8 +290,8 @@ impl Runner {
         let (standby, link, groups) =
             (&self.standby, &self.standby.link, Vec::from_iter(due.keys().cloned()));
         // Every commit reaches the active cluster first, so in this order none is undone.
-        let found = on(standby, self.deadline, &link.target, self.target.read(&groups, false)).await?;
-        let present = on(standby, self.deadline, &link.source, self.source.read(&groups, false)).await?;
+        let found = on(standby, self.deadline(), &link.target, self.target.read(&groups, false)).await?;
+        let present = on(standby, self.deadline(), &link.source, self.source.read(&groups, false)).await?;
         let mut changed = ByGroup::<Commits>::new();
         for (group, logs) in due {
             let plan = Plan::new(link, &group);
@@ -314,7 +314,7 @@ impl Runner {
         let _writing = link.begin_write().await;
         let mut outcome = Ok(());
         for (group, mut answer) in
-            on(standby, self.deadline, &link.target, self.target.call(Call::Write, changed.clone())).await?
+            on(standby, self.deadline(), &link.target, self.target.call(Call::Write, changed.clone())).await?
         {
             let members = &link.around.members;
             if let Some(placeholder) =
@@ -322,7 +322,7 @@ impl Runner {
             {
                 on(
                     standby,
-                    self.deadline,
+                    self.deadline(),
                     &link.target,
                     self.target.write_as(placeholder, &group, &changed[&group]),
                 )
@@ -343,7 +343,7 @@ impl Runner {
                     let why = format!("group {group} has members there, so only they can commit");
                     outcome = outcome.and(Err(link.target.transient(&why)));
                 } else if link.now() >= self.started + MEMBERS_STAY || link.is_awaited() {
-                    on(standby, self.deadline, &link.target, self.target.remove_members(&group)).await?;
+                    on(standby, self.deadline(), &link.target, self.target.remove_members(&group)).await?;
                 }
             }
             outcome = outcome.and(link.target.part(Some(answer)).map(drop));

@@ -12,7 +12,7 @@ use pointsman_core::{
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{sync::oneshot, time::timeout};
 
-/// For so long a standby that wants to join waits for its slowest topics.
+/// For so long a standby that wants to join waits for its slowest topics. In a large copy they also wait for their turn, so it grows with that.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
 /// For so long the copy of an excepted topic has to be well. Each attempt in vain delays its clients.
 const TRIAL: Duration = Duration::from_secs(3);
@@ -99,7 +99,7 @@ impl Standby {
             Some(fault) if fault.is_lasting() => true,
             _ if link.is_awaited() => age >= self.timeout() / 2 && link.whole_place(log).is_none(),
             _ => {
-                age >= JOIN_PATIENCE
+                age >= JOIN_PATIENCE * (1 + self.size())
                     && (fault.is_some() || *lag >= self.timeout() || link.whole_place(log).is_none())
             }
         });

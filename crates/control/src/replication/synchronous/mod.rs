@@ -99,7 +99,7 @@ impl Standby {
         u32::try_from(self.link.partitions().len() / MANY_PARTITIONS).unwrap_or(0)
     }
 
-    /// The time for a barrier that no client waits for.
+    /// The time to read a barrier.
     fn patience(&self) -> Duration {
         self.timeout() * (1 + self.size())
     }

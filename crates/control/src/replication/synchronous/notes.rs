@@ -115,7 +115,8 @@ impl Notary {
         // Only a barrier finds what has not waited: batches in flight at an abort, and all from before the standby has joined.
         let needs_barrier = phase == Phase::Aborted || subject.is_none() || !is_in_sync;
         if needs_barrier {
-            let job = if phase == Phase::Aborted { self.noted(id) } else { Job::Transaction(id) };
+            // The partitions of aborted offsets may have another consumer now.
+            let job = if phase == Phase::Aborted { Job::records(Some(id), []) } else { Job::Transaction(id) };
             self.complete(vec![job]).await;
         }
         self.await_seal(note.producer).await;
@@ -149,7 +150,8 @@ impl Notary {
             copied.await;
             ended.await;
         }
-        if link.journal.read(|journal| journal.due_offsets(id).any(|offsets| !offsets.is_empty())) {
+        let has_offsets = |journal: &Journal| journal.due_offsets(id).any(|offsets| !offsets.is_empty());
+        if phase != Phase::Aborted && link.journal.read(has_offsets) {
             let appender = self.appender.clone();
             link.around.tasks.spawn(async move {
                 _ = timeout(IDLE, appender.enter(Some(Note { event: Event::Paid(next), ..note }))).await;
