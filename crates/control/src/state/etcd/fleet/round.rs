@@ -22,7 +22,8 @@ use pointsman_core::{
     limits::ETCD_RENEWAL,
 };
 use serde_json::Value;
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+use tokio::time::sleep;
 
 /// Deadline of a request to one member. The next member is asked before the permit ends.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -98,7 +99,13 @@ impl Rounds {
             let leader = leader.kvs.first();
             let own = instances.kvs.iter().find(|entry| entry.lease == self.lease);
             let registration = own.and_then(|entry| entry.create_revision.parse().ok()).unwrap_or(0);
-            if !self.load(leader, root.kvs.first()).await? || !self.facts.receive(&facts, registration) {
+            let keeping = Box::pin(keep_lease(self.space.clone(), self.lease.clone()));
+            let is_loaded = tokio::select! {
+                biased;
+                loaded = self.load(leader, root.kvs.first()) => loaded?,
+                never = keeping => match never {},
+            };
+            if !is_loaded || !self.facts.receive(&facts, registration) {
                 continue;
             }
             let view = self.view(leader, &instances.kvs, roster.kvs.first());
@@ -293,5 +300,14 @@ impl Rounds {
             Some(peer) => roster::leave(&self.space, peer.id).await.is_ok() && is_deleted,
             None => is_deleted,
         }
+    }
+}
+
+/// Runs while a large state is loaded. Otherwise the lead would move, and the next leader's whole state would end the leases again.
+/// These renewals extend no permit, because no read follows them.
+async fn keep_lease(space: Arc<Space>, lease: String) -> Infallible {
+    loop {
+        sleep(ETCD_RENEWAL).await;
+        drop(claim::keep_alive(&space.client, &lease, PATIENCE).await);
     }
 }
