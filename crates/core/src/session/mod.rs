@@ -240,7 +240,7 @@ impl Session {
 
     /// Whether no produce is on its way to a broker or waits for its answer, and the client is not applying an assignment.
     pub fn is_settled(&self) -> bool {
-        if self.reconciliation_deadline().is_some() || self.awaiting.has_commit() {
+        if self.reconciliation_deadline().is_some() || self.awaiting.has_doubt() {
             return false;
         }
         if let Some(mesh) = &self.mesh {

@@ -113,9 +113,12 @@ impl Awaiting {
         }
     }
 
-    /// Whether a switch would leave the outcome of a transaction in doubt.
-    pub(super) fn has_commit(&self) -> bool {
-        self.entries.values().any(|entry| entry.committer.is_some() && entry.held.is_some())
+    /// Whether a switch would leave a write in doubt: a commit, or a batch without idempotence whose leader is not confirmed yet.
+    pub(super) fn has_doubt(&self) -> bool {
+        self.entries.values().any(|entry| {
+            let Some(held) = &entry.held else { return false };
+            entry.committer.is_some() || (entry.is_unordered && !held.questions.is_empty())
+        })
     }
 }
 

@@ -186,6 +186,16 @@ fn a_leader_that_has_restarted_unseen_is_not_covered_by_the_former_marks() {
 }
 
 #[test]
+fn a_planned_switch_waits_for_the_epoch_of_a_batch_without_idempotence() {
+    let mut rig = covered();
+    assert!(!rig.session.is_settled());
+
+    name_epoch(&mut rig, 7);
+
+    assert!(rig.session.is_settled());
+}
+
+#[test]
 fn a_connection_asks_for_the_epochs_of_a_topic_once() {
     let mut rig = covered();
     name_epoch(&mut rig, 5);
