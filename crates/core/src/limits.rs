@@ -300,6 +300,8 @@ pub const OFFSETS_INTERVAL: Duration = Duration::from_secs(1);
 pub const OFFSETS_POLL: usize = 5_000;
 /// While clients wait for a failover, no broker is asked about more partitions than this if that can be avoided.
 pub const MANY_PARTITIONS: usize = 1_000;
+/// A task that visits all partitions without a cause pauses so long for each. It then takes about a hundredth of a core at any size.
+pub const PARTITION_PAUSE: Duration = Duration::from_micros(300);
 /// Partitions of a switch point; those beyond it count as unknown. 8 bytes each in memory and up to 12 in the state file: 4 MiB.
 pub const SWITCH_POINT: usize = 200_000;
 /// What is known of groups, per virtual cluster: 24 bytes for each (group, partition, cluster), 200 for each topic on a cluster, and names. 20,000

@@ -8,7 +8,7 @@ use std::{
 use tokio::time::sleep;
 
 /// A turn visits all partitions. With this pause for each it takes about a hundredth of a core.
-const PARTITION_PAUSE: Duration = Duration::from_micros(5);
+const TURN_PAUSE_PER_PARTITION: Duration = Duration::from_micros(5);
 
 pub(super) async fn run(link: Arc<Link>) {
     let (mut views, standby) = (link.around.view.clone(), link.target.id);
@@ -24,7 +24,7 @@ pub(super) async fn run(link: Arc<Link>) {
             link.report.send_replace(Arc::new(link.table.report(link.term())));
         }
         drop(view);
-        sleep(RETRY.max(link.for_all_partitions(PARTITION_PAUSE))).await;
+        sleep(RETRY.max(link.for_all_partitions(TURN_PAUSE_PER_PARTITION))).await;
         let differs = |view: &Arc<View>| {
             (view.share.leads, view.is_fenced) != (leads, is_fenced) || view.others(standby) != others
         };

@@ -258,16 +258,22 @@ fn first_behind(link: &Link, tails: &ReplayedTails, topic: &Arc<str>, partitions
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
         let tail = tails.get(topic).and_then(|tails| tails.get(&index));
         let has_all = standing.missing == 0 || tail == Some(&(standing.copied..standing.end));
-        if partition.owner == Owner::Replay || standing.is_left_out(link, &log) {
+        let open_check = if partition.owner == Owner::Replay || standing.is_left_out(link, &log) {
             continue;
         } else if !is_start_checked(link, &log, &partition) {
             link.urgent_checks.fetch_add((partition.owner == Owner::Lane).into(), Ordering::Relaxed);
-        } else if is_copying && has_all && standing.evidence.flaw().is_none_or(Flaw::is_delay) {
+            Some("the standby has deleted records, which is being checked")
+        } else if !has_all {
+            None
+        } else if !is_copying || !standing.evidence.flaw().is_none_or(Flaw::is_delay) {
+            Some("its copy is still to be compared with the active cluster")
+        } else {
             continue;
-        }
+        };
         link.take_over(&log);
         first.get_or_insert_with(|| {
-            let why = common.reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
+            let why = common.reason(&partition).or(open_check.map(Into::into));
+            let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
             format!(
                 "partition {index} of topic {topic} is not in sync, and lacks {} records{why}",
                 standing.missing

@@ -20,6 +20,7 @@ use pointsman_core::{
     Now,
     cluster::health::BrokerState,
     config::{Replication, StateConfig},
+    limits::PARTITION_PAUSE,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Mutex, oneshot};
@@ -28,8 +29,7 @@ use tokio::sync::{Mutex, oneshot};
 const PAUSE: Duration = Duration::from_millis(250);
 /// The first round after a change waits so long, and leaves the brokers to clients that reconnect.
 const SETTLE: Duration = Duration::from_secs(1);
-/// A round reads all partitions of each cluster. So above 50,000 of them, rounds are apart by at least so long for each.
-const PARTITION_PAUSE: Duration = Duration::from_micros(300);
+/// A round reads all partitions of each cluster. So above this many, rounds are apart by at least [`PARTITION_PAUSE`] for each.
 const UNPACED_PARTITIONS: usize = 50_000;
 
 /// The rounds of all chains.

@@ -10,7 +10,7 @@ use crate::replication::{
 use pointsman_core::{
     Now, TopicPartition,
     cluster::LogOffsets,
-    limits::{COPY_READY_COMMITS, COPY_READY_LAG},
+    limits::{COPY_READY_COMMITS, COPY_READY_LAG, PARTITION_PAUSE},
     log::{Log, Logs, Stage, standby::Flaw},
     observe::replication::{CopyProgress, TopicCopy},
 };
@@ -23,8 +23,6 @@ use std::{
 
 /// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
 const MARKS: usize = 32;
-/// A topic that is far from ready is measured again after so long for each partition of the copy, unless its inputs change.
-const PARTITION_PAUSE: Duration = Duration::from_micros(300);
 
 /// The last measurement.
 #[derive(Default)]
@@ -65,6 +63,7 @@ impl Meter {
     pub(super) fn measure(&mut self, link: &Link) -> CopyProgress {
         let (now, before) = (link.now(), replace(&mut self.inputs, Inputs::of(link)));
         let (mut readings, inputs) = (take(&mut self.topics), &self.inputs);
+        // A topic that is far from ready is measured again only after this, unless its inputs change.
         let pause = link.for_all_partitions(PARTITION_PAUSE).saturating_sub(super::INTERVAL);
         for topic in inputs.revisions.keys() {
             let is_unaudited = link.partitions().is_unaudited(topic);

@@ -7,6 +7,7 @@ use crate::replication::{
 use pointsman_core::{
     Now,
     cluster::topology::Topic,
+    limits::PARTITION_PAUSE,
     log::{ClusterId, Logs},
 };
 use std::{
@@ -17,10 +18,8 @@ use std::{
 };
 use uuid::Uuid;
 
-/// All topics are visited after this time in any case.
+/// All topics are visited after this time in any case, or after [`PARTITION_PAUSE`] for each partition.
 const LONGEST: Duration = Duration::from_secs(5);
-/// Or after so long for each partition, which takes under a hundredth of a core.
-const PARTITION_PAUSE: Duration = Duration::from_micros(300);
 
 /// What was so before the last visit of each topic.
 #[derive(Default)]

@@ -156,28 +156,35 @@ impl Pending {
 impl Runner {
     /// A failing active cluster must not cost the standby its place, so that gets the time for a failover first.
     fn report(&self, fault: Fault, is_standbys: bool, lasted: Duration) {
-        let Standby { link, marks, .. } = &self.standby;
+        let link = &self.standby.link;
         tracing::debug!(%fault, "offsets are copied later");
         (if is_standbys { &link.target } else { &link.source }.look_up)(&[]);
-        let has_client = || {
-            marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..)) || of.job.producer().is_some())
-        };
         let (is_refused, timeout) = (fault.is_lasting(), self.standby.timeout());
         let why = format!("offsets cannot be copied: {}", fault.words());
         match (is_refused, is_standbys) {
             (true, false) if link.view().expects_rescue => {}
             (true, _) => link.vote(Vote::Behind(why)),
-            (false, true) if lasted >= timeout => link.complain(Overdue::Standby(why)),
-            (false, false) if lasted >= timeout + COPY_REQUEST && has_client() => {
+            (false, true) if lasted >= self.deadline() => link.complain(Overdue::Standby(why)),
+            (false, false) if lasted >= timeout + COPY_REQUEST && self.has_client() => {
                 self.standby.complain_unless_rescued(Overdue::Standby(why));
             }
             (false, _) => {}
         }
     }
 
-    /// For each step after a barrier. Answers must not wait longer for a standby that hangs.
+    /// Whether the answer to a commit waits for any errand.
+    fn has_client(&self) -> bool {
+        let errands = self.standby.marks.errands();
+        errands.iter().any(|of| matches!(of.job, Job::Commit(..)) || of.job.producer().is_some())
+    }
+
+    /// For each step after a barrier. Answers must not wait longer for a standby that hangs, but none waits for a refresh or a join.
     fn deadline(&self) -> Duration {
-        if self.standby.link.is_awaited() { self.standby.timeout() } else { self.standby.patience() }
+        let mut errands = self.pending.iter().filter_map(|of| of.errand.upgrade());
+        match errands.all(|errand| matches!(errand.job, Job::Stable | Job::Everything)) {
+            true => self.standby.patience(),
+            false => self.standby.timeout(),
+        }
     }
 
     /// Returns whether it has finished an errand.

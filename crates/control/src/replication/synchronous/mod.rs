@@ -41,7 +41,7 @@ use std::{
 /// Time between two further polls of the ends at a switch.
 const ENDS_PAUSE: Duration = Duration::from_millis(20);
 /// A barrier of all groups and partitions takes one more timeout for each so many partitions.
-const MANY_PARTITIONS: usize = 10_000;
+const PARTITIONS_PER_TIMEOUT: usize = 10_000;
 
 /// What these tasks share.
 #[derive(Clone)]
@@ -94,9 +94,9 @@ impl Standby {
         self.present().copy.synchronous.timeout
     }
 
-    /// The partitions of the copy, in units of [`MANY_PARTITIONS`].
+    /// The partitions of the copy, in units of [`PARTITIONS_PER_TIMEOUT`].
     fn size(&self) -> u32 {
-        u32::try_from(self.link.partitions().len() / MANY_PARTITIONS).unwrap_or(0)
+        u32::try_from(self.link.partitions().len() / PARTITIONS_PER_TIMEOUT).unwrap_or(0)
     }
 
     /// The time to read a barrier.
