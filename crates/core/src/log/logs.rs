@@ -26,11 +26,17 @@ struct TopicLogs {
 
 impl PartialEq for TopicLogs {
     fn eq(&self, other: &Self) -> bool {
-        self.logs == other.logs
+        Arc::ptr_eq(&self.logs, &other.logs) || self.logs == other.logs
     }
 }
 
 impl Eq for TopicLogs {}
+
+impl TopicLogs {
+    fn text(&self) -> &RawValue {
+        self.text.get_or_init(|| text(&self.logs).into())
+    }
+}
 
 impl fmt::Debug for TopicLogs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -120,7 +126,12 @@ impl Logs {
 
     /// Topics with their logs as JSON, in no order.
     pub(super) fn texts(&self) -> impl Iterator<Item = (&Arc<str>, &RawValue)> {
-        self.0.iter().map(|(topic, of)| (topic, &**of.text.get_or_init(|| text(&of.logs).into())))
+        self.0.iter().map(|(topic, of)| (topic, of.text()))
+    }
+
+    /// Whether the logs of a topic are stored as this string.
+    pub(super) fn has_text(&self, topic: &str, text: &str) -> bool {
+        self.0.get(topic).is_some_and(|of| of.text().get().trim_matches('"') == text)
     }
 
     /// Forgets a topic that no cluster has any more.

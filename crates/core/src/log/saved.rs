@@ -4,6 +4,7 @@ use super::{ClusterId, Clusters, Log, Logs, Topics, synchronous::InSync};
 use crate::cluster::LogOffsets;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -67,10 +68,29 @@ impl Serialize for Logs {
     }
 }
 
+thread_local! {
+    /// See [`Logs::reuse`]. Derived deserializers pass no context on.
+    static KNOWN: RefCell<Vec<Logs>> = const { RefCell::new(Vec::new()) };
+}
+
+impl Logs {
+    /// Runs `read`. Logs that it deserializes share each topic that one of the `known` ones has unchanged. So a large state costs only its
+    /// changes to parse, and to compare with the former one.
+    pub fn reuse<T>(known: Vec<Self>, read: impl FnOnce() -> T) -> T {
+        let before = KNOWN.replace(known);
+        let result = read();
+        KNOWN.set(before);
+        result
+    }
+}
+
 impl<'de> Deserialize<'de> for Logs {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut read = Self::default();
+        let (mut read, known) = (Self::default(), KNOWN.with_borrow(Clone::clone));
         for (topic, text) in BTreeMap::<Arc<str>, String>::deserialize(deserializer)? {
+            if known.iter().any(|known| known.has_text(&topic, &text) && read.share(known, &topic)) {
+                continue;
+            }
             let logs: Result<Arc<[Log]>, _> = text.split(',').map(str::parse).collect();
             let logs = logs.map_err(|_| D::Error::custom(format!("spans of topic {topic}: {text}")))?;
             read.set(topic, logs);

@@ -9,7 +9,7 @@ use crate::state::{
     amendment::{self, Amender},
     text::{self, Base, Unusable},
 };
-use pointsman_core::limits::MAX_STATE;
+use pointsman_core::{limits::MAX_STATE, log::Logs};
 use std::{io, sync::Arc};
 
 /// Keeps the last whole state, and whether that was guarded.
@@ -31,15 +31,28 @@ impl Encoder {
     }
 }
 
-/// Keeps the last whole state with the names of its chunks.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Decoder(Option<Arc<(Base, Vec<String>)>>);
+pub(super) struct Decoder {
+    /// The last whole state, with the names of its chunks.
+    whole: Option<Arc<(Base, Vec<String>)>>,
+    /// Those of the last state, and of what it expects.
+    logs: Vec<Logs>,
+}
 
 impl Decoder {
+    /// An instance gets no further permit while it parses, so it parses only the logs that have changed.
     pub(super) fn decode(&mut self, chunks: &[Chunk]) -> Result<State, EtcdProblem> {
+        let state = Logs::reuse(self.logs.clone(), || self.parse(chunks))?;
+        let present = state.chains.values().filter_map(|chain| Some(&chain.one_log.as_ref()?.logs));
+        let expected = self.whole.iter().flat_map(|whole| whole.0.expected.values());
+        self.logs = present.chain(expected.map(|(_, tables)| &tables.logs)).cloned().collect();
+        Ok(state)
+    }
+
+    fn parse(&mut self, chunks: &[Chunk]) -> Result<State, EtcdProblem> {
         let text = |chunks: &[Chunk]| Vec::from_iter(chunks.iter().map(|chunk| &*chunk.text)).concat();
         let mut names = Vec::from_iter(chunks.iter().map(|chunk| chunk.name.clone()));
-        let known = self.0.as_deref();
+        let known = self.whole.as_deref();
         if let Some((base, whole)) = known.filter(|(_, whole)| names.starts_with(whole)) {
             return Ok(amendment::apply(base, text(&chunks[whole.len()..]).as_bytes())?);
         }
@@ -51,7 +64,7 @@ impl Decoder {
             length += chunk.text.len();
             length == whole.len()
         });
-        self.0 = last.map(|last| {
+        self.whole = last.map(|last| {
             names.truncate(last + 1);
             Arc::new((base, names))
         });
@@ -76,7 +89,11 @@ impl From<Unusable> for EtcdProblem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::amendment::tests::{failover, plain};
+    use crate::state::{
+        amendment::tests::{failover, plain},
+        chain_id::ChainId,
+    };
+    use pointsman_core::log::SavedLogs;
 
     #[test]
     fn a_failover_adds_one_small_chunk_for_old_and_new_readers() {
@@ -95,6 +112,31 @@ mod tests {
             assert_eq!(reader.decode(&amended).unwrap(), plain(&after));
             assert_eq!(reader.decode(&whole).unwrap(), plain(&before));
         }
+    }
+
+    #[test]
+    fn a_whole_state_shares_its_unchanged_logs_with_the_last_one() {
+        let with_end = |end: i64| {
+            let (mut state, mut saved) = (State::default(), SavedLogs::default());
+            for (topic, end) in [("busy", end), ("quiet", 10)] {
+                let log = format!("0:0:0:{end};{end}:1:0:").parse().unwrap();
+                saved.logs.set(topic.into(), [log].into());
+            }
+            state.virtual_clusters.entry("main".into()).or_default();
+            let chain = state.chains.entry(ChainId::home(&"main".into())).or_default();
+            (chain.one_log, state.generation) = (Some(saved.into()), 1);
+            state
+        };
+        let logs = |state: &State| state.chains.values().find_map(|of| of.one_log.clone()).unwrap();
+        let (written, mut follower) = ([10, 20].map(with_end), Decoder::default());
+
+        let read = written
+            .each_ref()
+            .map(|state| logs(&follower.decode(&Encoder::default().encode(state, false).unwrap()).unwrap()));
+
+        assert_eq!(read, written.each_ref().map(logs));
+        let [before, after] = read.each_ref().map(|saved| saved.logs.of("quiet").unwrap());
+        assert!(std::ptr::eq(before, after));
     }
 
     #[test]
