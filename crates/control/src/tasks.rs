@@ -78,11 +78,8 @@ impl Tasks {
 
     /// A child whose owner deals with its panics. It has other threads, so that no probe or lease waits behind a busy copier.
     pub(crate) fn for_copier(&self) -> Self {
-        // A runtime of one thread may have a virtual clock.
-        let has_threads =
-            Handle::try_current().is_ok_and(|own| own.runtime_flavor() == RuntimeFlavor::MultiThread);
         let runtime =
-            if has_threads { COPIERS.as_ref().map(|runtime| runtime.handle().clone()) } else { None };
+            if has_threads() { COPIERS.as_ref().map(|runtime| runtime.handle().clone()) } else { None };
         Self { panicked: CancellationToken::new(), runtime, ..self.child() }
     }
 
@@ -92,6 +89,16 @@ impl Tasks {
         self.tracker.close();
         self.tracker.wait().await;
     }
+}
+
+/// A runtime of one thread may have a virtual clock.
+fn has_threads() -> bool {
+    Handle::try_current().is_ok_and(|own| own.runtime_flavor() == RuntimeFlavor::MultiThread)
+}
+
+/// Runs `work`. If it `is_long`, another thread takes over the other tasks: otherwise no timer or socket may be served meanwhile, and a lease ends.
+pub(crate) fn compute<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+    if is_long && has_threads() { tokio::task::block_in_place(work) } else { work() }
 }
 
 /// As [`tokio::task::spawn_blocking`]: `work` starts at once, and goes on if the result is dropped.
@@ -117,6 +124,20 @@ mod tests {
     use super::*;
     use std::{sync::mpsc::channel, time::Duration};
     use tokio::sync::oneshot;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_long_computation_delays_no_other_task() {
+        let (tasks, (probe, probed), (report, outcome)) = (Tasks::default(), channel(), oneshot::channel());
+        let others = tasks.clone();
+
+        tasks.spawn(async move {
+            others.spawn(async move { _ = probe.send(()) });
+            report.send(compute(true, || probed.recv_timeout(Duration::from_secs(20)))).unwrap();
+        });
+
+        assert_eq!(outcome.await.unwrap(), Ok(()));
+        tasks.end().await;
+    }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_copier_that_never_yields_delays_no_other_task() {

@@ -4,6 +4,7 @@
 //! a length in a response.
 
 use super::error::CallError;
+use crate::tasks::compute;
 use bytes::{Bytes, BytesMut};
 use pointsman_core::{
     cluster::api_versions::ApiVersions,
@@ -32,6 +33,8 @@ use tokio::{
 pub(crate) const CLIENT: &str = "pointsman";
 /// A connection that was not used for so long is replaced. Brokers close it after 10 minutes, and load balancers forget it after 4 or more.
 const UNUSED: Duration = Duration::from_mins(3);
+/// Bytes of about 10,000 partitions, which take tens of milliseconds to decode.
+const LARGE_METADATA: usize = 256 << 10;
 
 /// A connection to a broker.
 #[derive(Debug)]
@@ -216,8 +219,9 @@ impl Connection {
     }
 
     fn decode(&self, key: ApiKey, version: i16, frame: &Bytes) -> Result<Struct, CallError> {
-        let (correlation, answer) =
-            decode_response(key.0, version, frame).map_err(|e| CallError::Protocol(e.to_string()))?;
+        let is_long = key == ApiKey::METADATA && frame.len() > LARGE_METADATA;
+        let (correlation, answer) = compute(is_long, || decode_response(key.0, version, frame))
+            .map_err(|e| CallError::Protocol(e.to_string()))?;
         if correlation != self.correlation {
             return Err(CallError::Protocol(format!(
                 "correlation id {correlation}, expected {}",

@@ -302,6 +302,10 @@ async fn metadata(connection: &mut Connection) -> Result<Seen, CallError> {
         Some(answer) => (Metadata(answer), true),
         None => (admin.metadata(0, None).await?, false),
     };
+    metadata.digest(|metadata| seen(metadata, api_versions, has_rights))
+}
+
+fn seen(metadata: Metadata, api_versions: ApiVersions, has_rights: bool) -> Result<Seen, CallError> {
     let cell = TopologyCell::default();
     cell.merge(&metadata.observation(true), Now::ZERO);
     let counts = metadata.replicas().zip(metadata.in_sync());

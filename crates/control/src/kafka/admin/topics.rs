@@ -1,7 +1,10 @@
 //! Requests about a cluster and its topics: metadata, settings and creation.
 
 use super::{ANY, Admin, check, check_all, numbers, strings};
-use crate::kafka::{Allowance, CallError};
+use crate::{
+    kafka::{Allowance, CallError},
+    tasks::compute,
+};
 use pointsman_core::{
     TopicPartition,
     cluster::topology::{Observation, Partition, Topic},
@@ -23,6 +26,8 @@ const SET_ON_TOPIC: i64 = 1;
 const BROKER: i8 = 4;
 const ALTER_CONFIGS: ApiKey = ApiKey(33);
 const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
+/// So many partitions take tens of milliseconds to read.
+const LARGE_ANSWER: usize = 10_000;
 
 /// The answer to a Metadata request.
 pub(crate) struct Metadata(pub(crate) Struct);
@@ -77,7 +82,7 @@ impl Admin<'_> {
     pub(crate) async fn observe(&mut self, topics: Option<&[Arc<str>]>) -> Result<Observation, CallError> {
         let is_version_0 = !self.offers(ApiKey::METADATA, 1..=i16::MAX);
         let all_topics = topics.is_none_or(|topics| topics.is_empty() && is_version_0);
-        Ok(self.metadata(0, topics).await?.observation(all_topics))
+        Ok(self.metadata(0, topics).await?.digest(|metadata| metadata.observation(all_topics)))
     }
 
     /// The leader of the metadata quorum, or −1 if there is none. `None`: the broker does not support the request.
@@ -270,6 +275,14 @@ impl Admin<'_> {
 }
 
 impl Metadata {
+    /// Gives it to `read`, which may visit and free all its partitions.
+    pub(crate) fn digest<T>(self, read: impl FnOnce(Self) -> T) -> T {
+        let mut partitions = self.0.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+        let is_large = partitions.nth(LARGE_ANSWER).is_some();
+        drop(partitions);
+        compute(is_large, || read(self))
+    }
+
     /// The names of all topics, also of those with an error.
     pub(crate) fn names(&self) -> Vec<Arc<str>> {
         self.0.structs("Topics").map(|topic| topic.str("Name").into()).collect()
