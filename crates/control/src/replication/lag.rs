@@ -7,6 +7,7 @@ use super::{
     shares,
     topics::{Reach, Topics},
 };
+use crate::tasks::compute;
 use pointsman_core::{
     TopicPartition,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
@@ -17,7 +18,8 @@ use pointsman_core::{
     observe::replication::TopicCopy,
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    mem::take,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -82,10 +84,15 @@ pub(super) async fn caught_up(
     let (begun, mut why) = (link.now(), "the end offsets are not known".to_owned());
     link.commits_due.notify_one();
     let copied = async {
-        // Late records may still be delivered, so the ends are read again after any wait.
+        let [reads, reads_of_copies] = [&link.source, &link.target].map(|side| side.cluster.ends.reads());
+        let mut idle = BTreeSet::new();
+        // Late records may still be delivered, so the ends are read again after any wait; in a large copy only those that can grow.
         loop {
-            let copied = acknowledged_ends(&link);
-            let (_, ends) = tokio::join!(link.source.asker.present_ends(), link.target.asker.extents());
+            let (mut can_grow, copied) = (growing_topics(&link), acknowledged_ends(&link));
+            let (_, ends) = tokio::join!(
+                link.source.asker.fenced_ends(idle.clone(), reads),
+                link.target.asker.extents(take(&mut idle), reads_of_copies)
+            );
             let is_lost = |((topic, index), copied): &(TopicPartition, i64)| {
                 ends.get(topic, *index).is_some_and(|end| end < *copied)
             };
@@ -94,9 +101,14 @@ pub(super) async fn caught_up(
                 why = format!("the standby has lost records of partition {index} of topic {topic}");
                 sleep(RETRY).await;
             }
-            let mut late = behind(&link, tails, |_| true);
+            let mut late = compute(link.is_large(), || behind(&link, tails, |_| true));
             if late.is_empty() && lost.is_none() {
                 return true;
+            } else if link.is_large() && lost.is_none() {
+                can_grow.append(&mut growing_topics(&link));
+                let topology = link.source.cluster.topology.load();
+                let is_idle = |topic: &&Arc<str>| !can_grow.contains(*topic) && !late.contains_key(*topic);
+                idle.extend(topology.topics.keys().filter(is_idle).cloned());
             }
             // Clients wait, so the other topics are visited only once more, at the end.
             while let Some(first) = late.values().next() {
@@ -107,6 +119,9 @@ pub(super) async fn caught_up(
                 }
                 sleep(CHECK_INTERVAL).await;
                 late = behind(&link, tails, |topic| late.contains_key(topic));
+            }
+            if !idle.is_empty() {
+                "the time has run out in the last check of all topics".clone_into(&mut why);
             }
         }
     };
@@ -192,6 +207,15 @@ pub(super) fn first_lacking(link: &Link, reads: i64) -> Option<(String, bool)> {
         }
     });
     lacking.max_by_key(|(_, is_readable)| *is_readable)
+}
+
+/// The topics that can get records behind a fence: late ones, markers, and further ones of producers whose records have been copied lately.
+fn growing_topics(link: &Link) -> BTreeSet<Arc<str>> {
+    let (view, topology) = (link.view(), link.source.cluster.topology.load());
+    let mut topics = BTreeSet::from_iter(link.activity().topics_in_use());
+    topics.extend(view.logs.with_tails().map(|(topic, _)| topic.clone()));
+    topics.extend(topology.topics.keys().filter(|topic| link.is_transactional(topic)).cloned());
+    topics
 }
 
 /// Where the lanes of all instances take their copies to end. They notice a loss only at their next check.

@@ -475,12 +475,18 @@ impl Link {
 
     /// Whether answers wait until this instance has compared a copy with a new leader, whoever writes that copy.
     pub(super) fn needs_check(&self, log: &TopicPartition) -> bool {
-        let Some((_, marks)) = self.synchronous.as_ref().filter(|_| self.covers(&log.0)) else {
-            return false;
-        };
-        let is_due =
-            |[id, _]: [uuid::Uuid; 2]| marks.note_epoch(&(log.clone(), id), self.source.leader_epoch(log));
-        self.topic_ids(&log.0).is_some_and(is_due) && self.whole_place(log).is_some()
+        self.needs_check_in(&log.0)(log)
+    }
+
+    /// The same for several partitions of a topic.
+    pub(super) fn needs_check_in(&self, topic: &str) -> impl Fn(&TopicPartition) -> bool + use<'_> {
+        let marks = self.synchronous.as_ref().filter(|_| self.covers(topic));
+        let known = marks.and_then(|(_, marks)| Some((marks, self.topic_ids(topic)?[0])));
+        move |log| {
+            known.is_some_and(|(marks, id)| {
+                marks.note_epoch(&(log.clone(), id), self.source.leader_epoch(log))
+            }) && self.whole_place(log).is_some()
+        }
     }
 
     /// The offset at which a partition ends on the standby, as last known.

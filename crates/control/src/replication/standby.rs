@@ -117,7 +117,7 @@ impl Standby {
             let numbers = places.diverged()?..places.end(target.cluster.ends.end(topic, index)?);
             Some(places.within(numbers).iter().map(|late| late.end.abs_diff(late.real)).sum::<u64>())
         };
-        let all = view.logs.iter().flat_map(|(topic, logs)| {
+        let all = view.logs.with_tails().flat_map(|(topic, logs)| {
             (0..).zip(logs.iter()).filter_map(move |(index, log)| late(topic, index, log))
         });
         all.sum()

@@ -155,14 +155,21 @@ fn review(link: &Link, view: &View, topic: &Arc<str>) -> bool {
         Some(Event::Fleet(FleetEvent::Reviewed(next)))
     });
     link.urgent_checks.fetch_add(has_moves.into(), Ordering::Relaxed);
-    link.table
-        .review_topic(topic, now, |log, partition| assign(link, view, log, partition).map(Event::Survey));
+    let needs_check = link.needs_check_in(topic);
+    link.table.review_topic(topic, now, |log, partition| {
+        let is_needed = || link.duty(view, log, partition) != Duty::Leave || needs_check(log);
+        assign(link, log, partition, is_needed).map(Event::Survey)
+    });
     has_announcement
 }
 
 /// Gives a partition to the survey or to another instance, and ends a pause whose cause has passed.
-fn assign(link: &Link, view: &View, log: &TopicPartition, partition: &Partition) -> Option<SurveyEvent> {
-    let is_needed = || link.duty(view, log, partition) != Duty::Leave || link.needs_check(log);
+fn assign(
+    link: &Link,
+    log: &TopicPartition,
+    partition: &Partition,
+    is_needed: impl Fn() -> bool,
+) -> Option<SurveyEvent> {
     match (partition.owner, &partition.fault) {
         (Owner::Peer, _) => is_needed().then_some(SurveyEvent::Claimed),
         (Owner::Survey, _) if !is_needed() => Some(SurveyEvent::Left),

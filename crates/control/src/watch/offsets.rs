@@ -36,7 +36,7 @@ use std::{
 use tokio::{
     sync::{mpsc, watch},
     task::JoinSet,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 /// Number of first offsets in a poll, unless one of them can show a loss of copies. They change slowly.
@@ -207,12 +207,12 @@ impl Task {
                     self.poll_policies().await;
                 } => Some(begun + OFFSETS_INTERVAL),
                 // A switch does not wait for a broker that is silent in this round.
-                Some(wanted) = finals.recv() => self.answer(wanted).await,
+                Some(wanted) = finals.recv() => self.answer(wanted, &mut finals).await,
             };
             while let Some(at) = next.take() {
                 tokio::select! {
                     biased;
-                    Some(wanted) = finals.recv() => next = self.answer(wanted).await,
+                    Some(wanted) = finals.recv() => next = self.answer(wanted, &mut finals).await,
                     wanted = asked.changed() => if wanted.is_err() { return },
                     () = sleep_until(at) => {}
                 }
@@ -221,10 +221,30 @@ impl Task {
     }
 
     /// Returns when the next round begins; `None`: at once. A failover that avoids a long poll must not wait behind that round.
-    async fn answer(&mut self, (wanted, reply): FinalEnds) -> Option<Instant> {
-        let is_short = matches!(&wanted, Wanted::Beside { .. });
-        drop(reply.send(self.final_ends(wanted).await));
-        is_short.then(|| Instant::now() + OFFSETS_INTERVAL / 4)
+    async fn answer(
+        &mut self,
+        mut request: FinalEnds,
+        further: &mut mpsc::UnboundedReceiver<FinalEnds>,
+    ) -> Option<Instant> {
+        loop {
+            let (wanted, mut reply) = request;
+            let is_short = matches!(&wanted, Wanted::Beside { .. });
+            let is_patient = matches!(&wanted, Wanted::Fenced { .. } | Wanted::Extents { .. });
+            // A failover must not wait behind a planned switch.
+            let overtaking = async {
+                sleep(Asker::PATIENCE).await;
+                further.recv().await
+            };
+            request = tokio::select! {
+                biased;
+                ends = self.final_ends(wanted) => {
+                    drop(reply.send(ends));
+                    return is_short.then(|| Instant::now() + OFFSETS_INTERVAL / 4);
+                }
+                () = reply.closed(), if is_patient => return None,
+                Some(next) = overtaking, if is_patient => next,
+            };
+        }
     }
 
     /// Asks a broker that has just answered which topics are compacted.

@@ -22,8 +22,10 @@ pub(crate) enum Wanted {
     Present,
     /// See [`Asker::appended_ends`].
     Appended,
+    /// See [`Asker::fenced_ends`].
+    Fenced { idle: BTreeSet<Arc<str>>, reads: i64 },
     /// See [`Asker::extents`].
-    Extents,
+    Extents { idle: BTreeSet<Arc<str>>, reads: i64 },
     /// See [`Asker::ends_beside`].
     Beside { idle: BTreeSet<Arc<str>>, since: Now },
     /// Those that two polls agree on. `quiet_since`: since when no produce has been in flight.
@@ -81,9 +83,23 @@ impl Asker {
         self.ends(Wanted::Appended)
     }
 
-    /// As [`Self::present_ends`], and then polls all first offsets. A log ends at 0 if its leader answers, but names none.
-    pub(crate) fn extents(&self) -> impl Future<Output = LogOffsets> + use<> {
-        self.ends(Wanted::Extents)
+    /// As [`Self::present_ends`], for a planned switch. A broker with many partitions gets the time that it needs, as long as it answers.
+    /// After [`Self::PATIENCE`] another request ends this one. Ends of `idle` topics are not read again if a poll after these `reads` has had them.
+    pub(crate) fn fenced_ends(
+        &self,
+        idle: BTreeSet<Arc<str>>,
+        reads: i64,
+    ) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Fenced { idle, reads })
+    }
+
+    /// As [`Self::fenced_ends`], and then polls the first offsets of the same logs. A log ends at 0 if its leader answers, but names none.
+    pub(crate) fn extents(
+        &self,
+        idle: BTreeSet<Arc<str>>,
+        reads: i64,
+    ) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Extents { idle, reads })
     }
 
     /// As [`Self::present_ends`], but ends of `idle` topics that were polled `since` then are not read again, unless a broker may have

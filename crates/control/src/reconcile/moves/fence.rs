@@ -78,7 +78,7 @@ impl Chain {
         }
         cx.around.tasks.spawn(async move {
             sleep(pause).await;
-            drop(timeout(2 * ENDS_WAIT, asker.present_ends()).await);
+            drop(timeout(2 * ENDS_WAIT, asker.fenced_ends(Default::default(), reads)).await);
             events.send(Event::Fenced(id, generation));
         });
         Effects::NONE

@@ -136,6 +136,22 @@ impl Kind {
             Job::Note(_) => None,
         }
     }
+
+    /// For each step after a barrier. Answers must not wait longer for a standby that hangs, but none waits for a refresh or a join.
+    fn deadline(self, standby: &Standby) -> Duration {
+        let is_awaited = self != Self::AllGroups
+            || standby.marks.errands().iter().any(|errand| matches!(errand.job, Job::Transaction(_)));
+        if is_awaited { standby.timeout() } else { standby.patience() }
+    }
+
+    /// Ends at that deadline, which becomes shorter when an answer begins to wait.
+    async fn overdue(self, standby: &Standby) {
+        let mut lasted = Duration::ZERO;
+        while lasted.is_zero() || lasted < self.deadline(standby) {
+            sleep(standby.timeout()).await;
+            lasted += standby.timeout();
+        }
+    }
 }
 
 impl Pending {
@@ -164,7 +180,9 @@ impl Runner {
         match (is_refused, is_standbys) {
             (true, false) if link.view().expects_rescue => {}
             (true, _) => link.vote(Vote::Behind(why)),
-            (false, true) if lasted >= self.deadline() => link.complain(Overdue::Standby(why)),
+            (false, true) if lasted >= self.kind.deadline(&self.standby) => {
+                link.complain(Overdue::Standby(why))
+            }
             (false, false) if lasted >= timeout + COPY_REQUEST && self.has_client() => {
                 self.standby.complain_unless_rescued(Overdue::Standby(why));
             }
@@ -176,15 +194,6 @@ impl Runner {
     fn has_client(&self) -> bool {
         let errands = self.standby.marks.errands();
         errands.iter().any(|of| matches!(of.job, Job::Commit(..)) || of.job.producer().is_some())
-    }
-
-    /// For each step after a barrier. Answers must not wait longer for a standby that hangs, but none waits for a refresh or a join.
-    fn deadline(&self) -> Duration {
-        let mut errands = self.pending.iter().filter_map(|of| of.errand.upgrade());
-        match errands.all(|errand| matches!(errand.job, Job::Stable | Job::Everything)) {
-            true => self.standby.patience(),
-            false => self.standby.timeout(),
-        }
     }
 
     /// Returns whether it has finished an errand.
@@ -245,8 +254,9 @@ impl Runner {
         if self.kind != Kind::Commits && !new.is_empty() {
             let jobs = Vec::from_iter(new.iter().map(|errand| &errand.job));
             let reading = Barrier::read(&self.standby, &mut self.source, &jobs);
-            barrier =
-                Some(on(&self.standby, self.standby.patience(), &self.standby.link.source, reading).await?);
+            barrier = Some(
+                on(&self.standby, sleep(self.standby.patience()), &self.standby.link.source, reading).await?,
+            );
         }
         self.pending.extend(new.iter().map(|errand| {
             let (needs, offsets) = barrier
@@ -276,7 +286,7 @@ impl Runner {
         }
         let writers = match on(
             standby,
-            self.deadline(),
+            self.kind.overdue(standby),
             &standby.link.source,
             writers_of(&mut self.source.brokers, &topics),
         )
@@ -297,8 +307,10 @@ impl Runner {
         let (standby, link, groups) =
             (&self.standby, &self.standby.link, Vec::from_iter(due.keys().cloned()));
         // Every commit reaches the active cluster first, so in this order none is undone.
-        let found = on(standby, self.deadline(), &link.target, self.target.read(&groups, false)).await?;
-        let present = on(standby, self.deadline(), &link.source, self.source.read(&groups, false)).await?;
+        let found =
+            on(standby, self.kind.overdue(standby), &link.target, self.target.read(&groups, false)).await?;
+        let present =
+            on(standby, self.kind.overdue(standby), &link.source, self.source.read(&groups, false)).await?;
         let mut changed = ByGroup::<Commits>::new();
         for (group, logs) in due {
             let plan = Plan::new(link, &group);
@@ -320,8 +332,13 @@ impl Runner {
         }
         let _writing = link.begin_write().await;
         let mut outcome = Ok(());
-        for (group, mut answer) in
-            on(standby, self.deadline(), &link.target, self.target.call(Call::Write, changed.clone())).await?
+        for (group, mut answer) in on(
+            standby,
+            self.kind.overdue(standby),
+            &link.target,
+            self.target.call(Call::Write, changed.clone()),
+        )
+        .await?
         {
             let members = &link.around.members;
             if let Some(placeholder) =
@@ -329,7 +346,7 @@ impl Runner {
             {
                 on(
                     standby,
-                    self.deadline(),
+                    self.kind.overdue(standby),
                     &link.target,
                     self.target.write_as(placeholder, &group, &changed[&group]),
                 )
@@ -350,7 +367,8 @@ impl Runner {
                     let why = format!("group {group} has members there, so only they can commit");
                     outcome = outcome.and(Err(link.target.transient(&why)));
                 } else if link.now() >= self.started + MEMBERS_STAY || link.is_awaited() {
-                    on(standby, self.deadline(), &link.target, self.target.remove_members(&group)).await?;
+                    on(standby, self.kind.overdue(standby), &link.target, self.target.remove_members(&group))
+                        .await?;
                 }
             }
             outcome = outcome.and(link.target.part(Some(answer)).map(drop));
@@ -417,14 +435,18 @@ fn keep_open_and_new<K, A>(
 /// Gives the requests to one cluster their deadline.
 fn on<T>(
     standby: &Standby,
-    deadline: Duration,
+    deadline: impl Future<Output = ()>,
     side: &Side,
     work: impl Future<Output = Result<T, Fault>>,
 ) -> impl Future<Output = Result<T, Failure>> {
-    let work = timeout(deadline, Box::pin(work));
+    let work = Box::pin(work);
     async move {
         let why = "no result in time: a transaction with offsets has not ended, or a broker is slow";
-        let outcome = work.await.unwrap_or_else(|_| Err(side.transient(why)));
+        let outcome = tokio::select! {
+            biased;
+            outcome = work => outcome,
+            () = deadline => Err(side.transient(why)),
+        };
         outcome.map_err(|fault| Failure(fault, side.id == standby.link.target.id))
     }
 }

@@ -17,6 +17,8 @@ use crate::{build, tools};
 
 /// No answer can leave without the standby, and flatter a figure.
 const REFUSE: &str = "copy: { synchronous: { timeout: 20s, without_standby: refuse } }";
+/// A planned switch reads the ends of all partitions within `catch_up`. All processes share the cores, so the default can be too short.
+const LONG_CATCH_UP: &str = "failover: { catch_up: 20s,";
 /// MirrorMaker gets Pointsman's job: it also copies commits and settings, at its default intervals.
 const MIRRORMAKER: &str = "\
 replication.factor=1
@@ -64,6 +66,7 @@ impl Replicator {
             Mode::Synchronous => format!("{SYNCHRONOUS}, {REFUSE}"),
             Mode::MirrorMaker => return own.start_mirrormaker(clusters).map(|()| own),
         };
+        let keys = if options.has_outage { keys.replace("failover: {", LONG_CATCH_UP) } else { keys };
         let binary = subject.beside.clone().or_else(|| options.binary.clone());
         own.binary = binary.map_or_else(build::pointsman, Ok)?;
         own.start_instances(options.instances, clusters, &ports, &keys).map(|()| own)
