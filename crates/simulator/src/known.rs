@@ -28,6 +28,7 @@ pub(crate) const ALL: &[Known] = &[
     known("failover-before-a-group-goes-back", 7..200, Kind::Duplicate),
     known("standby-fails-with-unread-records", 1..8, Kind::OutOfOrder),
     known("switch-points-fail-over-and-back", 0..5, Kind::Reread),
+    known("deleted-copies-and-a-fast-clock", 0..8, Kind::FalseGreen),
 ];
 
 static MET: OnceLock<Met> = OnceLock::new();

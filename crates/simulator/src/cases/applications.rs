@@ -1,8 +1,12 @@
 //! Faults that only certain applications or clocks meet. Those that [`known`](crate::known) names fail, and the others have to pass.
 
-use super::{CRASH, Case, QUIET, RESTART, RETURN, SWITCH, case, long_transactions, lose, own, plain, world};
+use super::{
+    CRASH, Case, EXPIRE, QUIET, RESTART, RETURN, SWITCH, case, change, long_transactions, lose, own, plain,
+    world,
+};
 use crate::{
     applications::WRITERS,
+    change::{At, Change},
     old_records,
     plan::{Ending, Event, Fault, Step},
     setup::Setup,
@@ -95,6 +99,15 @@ pub(super) const ALL: &[Case] = &[
         "producer-clock-is-ahead",
         |usual| with(usual, Variety { skews_ms: [2 * MINUTE_MS, 0], ..Variety::default() }),
         &[LAG, FAIL, RETURN],
+    ),
+    case(
+        "deleted-copies-and-a-fast-clock",
+        |usual| {
+            // By the clock of the first instance, each record has expired when it is written.
+            let clocks = Clocks { seed: 10_098_350_269_124_967_055, most_ms: 600_000, ..Clocks::default() };
+            Setup { variety: Variety { clocks, ..Variety::default() }, ..world(usual) }
+        },
+        &[EXPIRE.pause(200), change(Change::DeleteRecords(At::Standby))],
     ),
     own("old-records-in-transactions", |usual| Setup { prefix: "", ..world(usual) }, old_records::play),
     case(

@@ -3,7 +3,7 @@
 use super::Play;
 use crate::{
     applications::{IDLE_TOPIC, Topic},
-    change::{At, Change},
+    change::{At, Change, SHORT},
     known,
     plan::{Ending, Event, Step},
     setup::Synchronous,
@@ -23,6 +23,14 @@ impl Play {
         if may_return && known::avoids("switch-points-fail-over-and-back") {
             // An idle partition cannot outgrow its log on the former cluster.
             self.stage.setup.variety.idle.iter_mut().for_each(|kinds| *kinds = [Idle::Never; 2]);
+        }
+        let has = |change| steps.iter().any(|step| step.event == Event::World(change));
+        let expires = has(Change::Retention(At::Active, SHORT)) || has(Change::Defaults(SHORT));
+        if expires
+            && has(Change::DeleteRecords(At::Standby))
+            && known::avoids("deleted-copies-and-a-fast-clock")
+        {
+            self.stage.setup.variety.clocks = Clocks::default();
         }
         let variety = self.stage.setup.variety;
         // The status gives the time of a failback by the clock of the leader, and does not say who that was.
