@@ -181,7 +181,7 @@ impl Runner {
             (true, false) if link.view().expects_rescue => {}
             (true, _) => link.vote(Vote::Behind(why)),
             (false, true) if lasted >= self.kind.deadline(&self.standby) => {
-                link.complain(Overdue::Standby(why))
+                link.complain(Overdue::Standby(why));
             }
             (false, false) if lasted >= timeout + COPY_REQUEST && self.has_client() => {
                 self.standby.complain_unless_rescued(Overdue::Standby(why));
