@@ -8,6 +8,7 @@
 //! `log` is one replica; `server` is a broker's port; `apis` has one file per api key.
 
 mod apis;
+mod brief;
 pub mod client;
 mod cluster;
 mod configs;

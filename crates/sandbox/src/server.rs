@@ -2,6 +2,7 @@
 
 use crate::{
     apis::{self, Answer, Call, Client, k18_api_versions},
+    brief::Brief,
     fault::{self, Action},
     world::Shared,
 };
@@ -9,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
     MAX_FRAME, decode_request, encode_response,
     frame::{SIZE_LEN, frame_size},
+    tables,
 };
 use rustls::ServerConfig;
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
@@ -142,7 +144,13 @@ impl Connection {
         client.id = client_id.unwrap_or_default();
         let shared = Arc::clone(&self.shared);
         let call = Call { shared: &shared, broker: self.broker, key, version, request: &request };
-        Ok(apis::handle(call, client).await)
+        let api = tables::api(key).map_or("", |api| api.name);
+        tracing::trace!("{} asks {api} {}", client.id, Brief(&request));
+        let answer = apis::handle(call, client).await;
+        if let Answer::Body(body) = &answer {
+            tracing::trace!("{} gets {api} {}", client.id, Brief(body));
+        }
+        Ok(answer)
     }
 
     async fn send(

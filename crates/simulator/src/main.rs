@@ -61,7 +61,7 @@ struct Options {
     /// Run one seed.
     #[arg(long, conflicts_with_all = ["seeds", "jobs"])]
     seed: Option<u64>,
-    /// Print the log of all its processes: info, or debug with each record.
+    /// Print the log of all its processes: info, debug with each record, or trace with each request.
     #[arg(long, value_name = "LEVEL", requires = "seed")]
     log: Option<tracing::Level>,
     /// Let the instances of a fleet serve without a permit. Seeds with partitions must then fail.

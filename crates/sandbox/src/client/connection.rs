@@ -29,6 +29,8 @@ use tokio::{
 };
 
 use self::inbox::{Arrival, Inbox};
+use crate::brief::Brief;
+
 use super::{ClientConfig, ClientError, codes};
 
 mod inbox;
@@ -98,8 +100,9 @@ impl Answer {
     pub async fn get_dated(self) -> Result<(Struct, Instant), ClientError> {
         let (key, version, address) = (self.key, self.version, self.address.clone());
         let Arrival { frame, after } = self.arrival().await?;
-        let decoded = decode_response(key, version, &frame);
-        decoded.map(|(_, body)| (body, after)).map_err(|e| protocol(&address, &e))
+        let (_, body) = decode_response(key, version, &frame).map_err(|e| protocol(&address, &e))?;
+        tracing::trace!("{address} answers {} {}", api_name(key), Brief(&body));
+        Ok((body, after))
     }
 
     async fn arrival(self) -> Result<Arrival, ClientError> {
@@ -245,6 +248,7 @@ impl Connection {
         let correlation = self.correlation.fetch_add(1, Ordering::Relaxed);
         let frame = encode_request(key, version, correlation, Some(&self.client_id), body);
         let frame = frame.map_err(|e| protocol(&self.address, &e))?;
+        tracing::trace!("{} sends {} to {} {}", self.client_id, api_name(key), self.address, Brief(body));
         let (sender, receiver) = oneshot::channel();
         let asked = Instant::now();
         let deadline = asked + limit;
