@@ -172,8 +172,8 @@ unsafe extern "C" fn bind(socket: c_int, address: *const sockaddr, _: socklen_t)
 }
 
 #[unsafe(no_mangle)]
-extern "C" fn listen(socket: c_int, backlog: c_int) -> c_int {
-    memory().map_or_else(|| unix::listen(socket, backlog), |mut memory| status(memory.listen(socket)))
+extern "C" fn listen(socket: c_int, _backlog: c_int) -> c_int {
+    memory().map_or_else(|| unix::listen(socket), |mut memory| status(memory.listen(socket)))
 }
 
 #[unsafe(no_mangle)]

@@ -6,6 +6,7 @@ use super::{descriptors::EPHEMERAL, narrow, network::fail};
 use libc::{c_int, c_long};
 use std::{
     collections::BTreeMap,
+    io,
     net::{Ipv4Addr, SocketAddrV4},
     os::fd::RawFd,
     sync::{Mutex, MutexGuard, PoisonError},
@@ -106,11 +107,12 @@ pub(super) fn bind(socket: c_int, address: SocketAddrV4) -> c_int {
     Name::new(address).pass(socket, libc::SYS_bind)
 }
 
-pub(super) fn listen(socket: c_int, backlog: c_int) -> c_int {
+/// Takes the longest backlog that the kernel allows, because the network in memory has no limit. Probes fill tokio's 128 within seconds of a hang.
+pub(super) fn listen(socket: c_int) -> c_int {
     let Some(name) = Name::of(socket, libc::SYS_getsockname) else { return fail(libc::EINVAL) };
     network().listeners.insert(name.address(), name);
     // SAFETY: it takes numbers.
-    narrow(unsafe { libc::syscall(libc::SYS_listen, socket, backlog) })
+    narrow(unsafe { libc::syscall(libc::SYS_listen, socket, c_int::MAX) })
 }
 
 pub(super) fn connect(socket: c_int, address: SocketAddrV4) -> c_int {
@@ -118,7 +120,10 @@ pub(super) fn connect(socket: c_int, address: SocketAddrV4) -> c_int {
     let Some(listener) = listener else { return fail(libc::ECONNREFUSED) };
     // This fails for a socket that has an address already.
     bind(socket, SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0));
-    listener.pass(socket, libc::SYS_connect)
+    let result = listener.pass(socket, libc::SYS_connect);
+    // A full backlog lets TCP time out. Pointsman would take `EAGAIN` for a shortage of its own host, and discard the probe.
+    let is_full = result < 0 && io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock;
+    if is_full { fail(libc::ETIMEDOUT) } else { result }
 }
 
 /// The result of `getsockname` or `getpeername`.
