@@ -44,9 +44,17 @@ impl Play {
     pub(super) fn note_copies(&self) {
         if self.stage.setup.is_replicated && !self.stage.setup.excludes_orders {
             for (topic, name) in self.applications.day().topics.iter_mut().zip(self.applications.names()) {
-                topic.copies.push(Copied { at: sys::now(), ids: self.stage.copied(name) });
+                let left_out = self.left_out(&self.stage.live(0));
+                topic.copies.push(Copied { at: sys::now(), ids: self.stage.copied(name), left_out });
             }
         }
+    }
+
+    /// In a chain of three: its clusters other than these. With two, both are always compared.
+    fn left_out(&self, compared: &[&str]) -> Vec<&'static str> {
+        let setup = &self.stage.setup;
+        let all = setup.chains[0].iter().copied();
+        all.filter(|name| setup.has_three() && !compared.contains(name)).collect()
     }
 
     /// In a chain of three: what each standby has of each topic, before it is known which one takes over.
@@ -56,7 +64,8 @@ impl Play {
         let copies = |standby: &str| {
             let common =
                 self.applications.names().iter().map(|topic| self.stage.common(topic, &[active, standby]));
-            Vec::from_iter(common.map(|ids| Copied { at: sys::now(), ids }))
+            let left_out = self.left_out(&[active, standby]);
+            Vec::from_iter(common.map(|ids| Copied { at: sys::now(), ids, left_out: left_out.clone() }))
         };
         standbys.map(|standby| (standby, copies(standby))).collect()
     }

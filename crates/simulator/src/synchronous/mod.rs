@@ -363,10 +363,8 @@ impl Day {
         let (notes, standby) = (&mut *self.history.notes(), self.stage.cluster(self.clusters[1]));
         notes.has_loss = true;
         for (topic, name) in notes.day.topics.iter_mut().zip(&notes.names) {
-            topic.copies.push(Copied { at: sys::now(), ids: committed_ids(standby, name) });
-            topic
-                .journals
-                .push(Copied { at: sys::now(), ids: journaled_ids(standby, name).into_iter().collect() });
+            topic.copies.push(Copied::new(sys::now(), committed_ids(standby, name)));
+            topic.journals.push(Copied::new(sys::now(), journaled_ids(standby, name).into_iter().collect()));
         }
     }
 

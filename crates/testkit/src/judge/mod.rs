@@ -116,6 +116,8 @@ pub struct Copied {
     pub at: Duration,
     /// See [`Write::id`].
     pub ids: HashSet<String>,
+    /// In a chain of three: the clusters whose logs were not compared. They may lack any of these records.
+    pub left_out: Vec<&'static str>,
 }
 
 /// A producer.
@@ -335,6 +337,14 @@ impl<'a> Evidence<'a> {
 
     fn is_destroyed(&self, write: &Write) -> bool {
         self.outages.iter().any(|outage| outage.has_destroyed(write))
+    }
+}
+
+impl Copied {
+    /// The result of a comparison that leaves out no cluster.
+    #[must_use]
+    pub fn new(at: Duration, ids: HashSet<String>) -> Self {
+        Self { at, ids, left_out: Vec::new() }
     }
 }
 

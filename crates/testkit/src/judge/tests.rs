@@ -86,7 +86,7 @@ impl Day {
     }
 
     fn copied(mut self, at: u64, count: u64) -> Self {
-        self.topics[0].copies.push(Copied { at: s(at), ids: (0..count).map(|n| n.to_string()).collect() });
+        self.topics[0].copies.push(Copied::new(s(at), (0..count).map(|n| n.to_string()).collect()));
         self
     }
 

@@ -101,8 +101,11 @@ fn overdue<'a>(evidence: &Evidence<'_>, writer: &'a Writer, copied: &Copied) -> 
     // Only a destroyed or damaged cluster takes copies with it.
     let losses = topic.incidents.iter().filter(|incident| incident.loss.is_some_and(|loss| loss.is_final));
     let destroyed = losses.map(|incident| incident.time.start).filter(|at| *at < copied.at).max();
-    let before =
-        topic.copies.iter().rfind(|before| before.at < copied.at && Some(before.at) > destroyed.max(damaged));
+    // A comparison says nothing about a cluster that it has left out.
+    let comparable =
+        |before: &&Copied| before.left_out.iter().all(|cluster| copied.left_out.contains(cluster));
+    let mut earlier = topic.copies.iter().filter(comparable);
+    let before = earlier.rfind(|before| before.at < copied.at && Some(before.at) > destroyed.max(damaged));
     let was_copied = |write: &Write| before.is_some_and(|before| before.ids.contains(&write.id));
     let journal = topic.journals.iter().find(|journal| journal.at == copied.at);
     kept.filter(|write| !copied.ids.contains(&write.id) && topic.custody.is_owed(write, copied.at))

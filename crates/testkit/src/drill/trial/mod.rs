@@ -85,7 +85,7 @@ impl Trial {
 
     /// The standby has held these records, as read from its brokers.
     pub(super) fn note_copies(&mut self, at: Duration, ids: HashSet<String>) {
-        self.topic.copies.push(Copied { at, ids });
+        self.topic.copies.push(Copied::new(at, ids));
     }
 
     /// Where Pointsman makes no copy: the log of the cluster that serves at the end. Only other records may be stranded.

@@ -70,7 +70,7 @@ fn look(day: &mut Day, at: u64, copied_until: u64) {
     let writes = topic.writers.iter().flat_map(|writer| &writer.writes);
     let ids =
         writes.filter(|write| write.sent < seconds(copied_until)).map(|write| write.id.clone()).collect();
-    topic.copies.push(Copied { at: seconds(at), ids });
+    topic.copies.push(Copied::new(seconds(at), ids));
 }
 
 /// The clients that have this fault.

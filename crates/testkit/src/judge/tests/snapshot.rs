@@ -89,8 +89,22 @@ fn a_snapshot_lacks_an_uncopied_record_only_during_the_outage() {
 fn a_journal_counts_as_a_copy_and_its_old_records_are_due() {
     let mut day = log("aa", &[0]).snapshot().outage(20, 200).replicated(1);
     assert_eq!(day.found(), [Uncopied, Unconsumed]);
-    day.topics[0].journals.push(Copied { at: s(20), ids: ["1".to_owned()].into() });
+    day.topics[0].journals.push(Copied::new(s(20), ["1".to_owned()].into()));
     assert_eq!(day.found(), [Unconsumed]);
+}
+
+#[test]
+fn a_cluster_that_has_just_returned_may_lack_only_what_it_never_had() {
+    // The cluster `a1` has record 0 at 5 s, and returns at 30 s.
+    let found = |left_out: &[&'static str], count| {
+        let day = log("aa", &[0, 1]).event(Event::Return, 30, 31);
+        let mut day = day.copied(5, 1).copied(20, 2).copied(31, count);
+        day.topics[0].copies[1].left_out = left_out.to_vec();
+        day.found()
+    };
+    assert_eq!(found(&["a1"], 1), []);
+    assert_eq!(found(&["a1"], 0), [Uncopied]);
+    assert_eq!(found(&[], 1), [Uncopied]);
 }
 
 #[test]

@@ -68,7 +68,7 @@ impl Play<'_> {
 
     /// Reads the standbys directly. What they lack now, they have lacked `at` that time.
     pub(super) fn note_copies(&mut self, standbys: Vec<String>, at: Duration) -> Result<(), String> {
-        let mut copied = Copied { at, ids: Default::default() };
+        let mut copied = Copied::new(at, Default::default());
         for bootstrap in standbys {
             copied.ids.extend(self.inventory(bootstrap)?);
         }

@@ -125,7 +125,7 @@ impl Play<'_> {
         for index in 0..self.stage.chains[0].len() {
             held.push(self.inventory(self.stage.chains[0][index].bootstrap())?.into_iter().collect());
         }
-        self.applications.copies.push(Copied { at, ids: &held[0] & &held[1] });
+        self.applications.copies.push(Copied::new(at, &held[0] & &held[1]));
         Ok(())
     }
 
