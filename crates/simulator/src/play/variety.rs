@@ -26,10 +26,12 @@ impl Play {
         }
         let has = |change| steps.iter().any(|step| step.event == Event::World(change));
         let expires = has(Change::Retention(At::Active, SHORT)) || has(Change::Defaults(SHORT));
-        if expires
-            && has(Change::DeleteRecords(At::Standby))
-            && known::avoids("deleted-copies-and-a-fast-clock")
-        {
+        let deletions = [
+            Change::DeleteRecords(At::Standby),
+            Change::Retention(At::Standby, SHORT),
+            Change::StandbyDefault,
+        ];
+        if expires && deletions.into_iter().any(has) && known::avoids("deleted-copies-and-a-fast-clock") {
             self.stage.setup.variety.clocks = Clocks::default();
         }
         let variety = self.stage.setup.variety;
