@@ -93,12 +93,15 @@ pub(super) async fn caught_up(
                 link.source.asker.fenced_ends(idle.clone(), reads),
                 link.target.asker.extents(take(&mut idle), reads_of_copies)
             );
-            let is_lost = |((topic, index), copied): &(TopicPartition, i64)| {
-                ends.get(topic, *index).is_some_and(|end| end < *copied)
-            };
-            let lost = copied.into_iter().find(is_lost);
-            if let Some(((topic, index), _)) = &lost {
-                why = format!("the standby has lost records of partition {index} of topic {topic}");
+            let lost = copied.into_iter().find_map(|(ref log @ (ref topic, index), copied)| {
+                let what = match ends.get(topic, index) {
+                    Some(end) => (end < copied).then_some("has lost records"),
+                    None => link.target.leader(log).is_ok().then_some("does not report the end"),
+                };
+                Some(format!("the standby {} of partition {index} of topic {topic}", what?))
+            });
+            if let Some(lost) = &lost {
+                why.clone_from(lost);
                 sleep(RETRY).await;
             }
             let mut late = compute(link.is_large(), || behind(&link, tails, |_| true));

@@ -32,6 +32,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     ops::Range,
     sync::Arc,
+    time::Duration,
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -223,28 +224,32 @@ impl Task {
     /// Returns when the next round begins; `None`: at once. A failover that avoids a long poll must not wait behind that round.
     async fn answer(
         &mut self,
-        mut request: FinalEnds,
+        request: FinalEnds,
         further: &mut mpsc::UnboundedReceiver<FinalEnds>,
     ) -> Option<Instant> {
-        loop {
-            let (wanted, mut reply) = request;
+        let (mut open, mut next_round) = (VecDeque::from([(request, Asker::PATIENCE)]), None);
+        while let Some(((wanted, mut reply), undisturbed)) = open.pop_front() {
             let is_short = matches!(&wanted, Wanted::Beside { .. });
             let is_patient = matches!(&wanted, Wanted::Fenced { .. } | Wanted::Extents { .. });
             // A failover must not wait behind a planned switch.
             let overtaking = async {
-                sleep(Asker::PATIENCE).await;
+                sleep(undisturbed).await;
                 further.recv().await
             };
-            request = tokio::select! {
+            tokio::select! {
                 biased;
-                ends = self.final_ends(wanted) => {
+                () = reply.closed(), if is_patient => {}
+                ends = self.final_ends(wanted.clone()) => {
                     drop(reply.send(ends));
-                    return is_short.then(|| Instant::now() + OFFSETS_INTERVAL / 4);
+                    next_round = is_short.then(|| Instant::now() + OFFSETS_INTERVAL / 4);
                 }
-                () = reply.closed(), if is_patient => return None,
-                Some(next) = overtaking, if is_patient => next,
-            };
+                Some(next) = overtaking, if is_patient => {
+                    open.push_back(((wanted, reply), Duration::ZERO));
+                    open.push_front((next, Asker::PATIENCE));
+                }
+            }
         }
+        next_round
     }
 
     /// Asks a broker that has just answered which topics are compacted.
@@ -454,6 +459,29 @@ mod tests {
         }
 
         assert_eq!(asked, [2, 2, 2, 1, 1, 2, 1, 2]);
+    }
+
+    #[tokio::test]
+    async fn a_read_that_is_overtaken_gets_its_ends_afterwards() {
+        const PARTITIONS: usize = 3 * OFFSETS_POLL + 1;
+        let cluster = Cluster::start(ClusterSpec::new("east", 1)).await.expect("a sandbox");
+        cluster.create_topic("orders", PARTITIONS, 1, &[]).expect("a topic");
+        let address = cluster.addresses()[0].to_string().parse().expect("an address");
+        let mut task = Task::new(Arc::default(), Arc::default(), Clock::start(), Dialer::default());
+        let mut connection =
+            Connection::open(&task.dialer, &address, OFFSETS_INTERVAL).await.expect("a broker");
+        let observation = Admin::Broker(&mut connection).observe(None).await.expect("metadata");
+        task.topology.merge(&observation, Now::ZERO);
+        // Each of the four requests is in time, and together they outlast the patience.
+        let (api, action) = (ApiKey::LIST_OFFSETS.0, Action::Delay(Asker::PATIENCE * 11 / 40));
+        cluster.inject(Injected { api, broker: None, times: 4, action });
+        let [(slow, mut slow_ends), (quick, _quick_ends)] = [(); 2].map(|()| tokio::sync::oneshot::channel());
+        let (finals, mut further) = mpsc::unbounded_channel();
+        finals.send((Wanted::Appended, quick)).expect("an open channel");
+
+        task.answer((Wanted::Fenced { idle: BTreeSet::new(), reads: 0 }, slow), &mut further).await;
+
+        assert!(slow_ends.try_recv().is_ok());
     }
 
     #[tokio::test]

@@ -16,7 +16,7 @@ pub(crate) struct Asker {
 pub(crate) type FinalEnds = (Wanted, oneshot::Sender<LogOffsets>);
 
 /// Which ends a switch needs.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum Wanted {
     /// Those of one poll.
     Present,
@@ -84,7 +84,7 @@ impl Asker {
     }
 
     /// As [`Self::present_ends`], for a planned switch. A broker with many partitions gets the time that it needs, as long as it answers.
-    /// After [`Self::PATIENCE`] another request ends this one. Ends of `idle` topics are not read again if a poll after these `reads` has had them.
+    /// After [`Self::PATIENCE`] another request goes first, and this one begins anew. Ends of `idle` topics are not read again if a poll after these `reads` has had them.
     pub(crate) fn fenced_ends(
         &self,
         idle: BTreeSet<Arc<str>>,
