@@ -57,9 +57,8 @@ impl Chain {
         let former = cx.monitor(&logs.name(switch.from));
         let left = former.filter(|_| self.wants_copies() && switch.from != switch.to);
         let reported = left.and_then(|left| self.reported_growth(cx, left));
-        let needs_ceilings = moving.kind() == Kind::Failover
-            && self.in_sync_since(to).is_none()
-            && !(switch.is_in_fleet && reported.is_some());
+        let needs_ceilings =
+            moving.kind() == Kind::Failover && self.in_sync_since(to).is_none() && reported.is_none();
         match left.map(|left| self.ceilings(cx, left)) {
             Some(Ok(ceilings)) => switch.ceilings = ceilings,
             Some(Err(why)) if needs_ceilings => {
@@ -81,8 +80,8 @@ impl Chain {
             logs: before,
             departure: self.departure(to, moving, former),
             former: former
-                .filter(|_| switch.is_in_fleet)
-                .map_or(Former::Polled, |former| seen_in_fleet(former, now)),
+                .filter(|_| switch.is_in_fleet || reported.is_some())
+                .map_or(Former::Polled, |former| seen(former, now)),
             reported,
             append_time: standby.map(|standby| lacking_append_time(&standby, &topics)).unwrap_or_default(),
             has_overdue_copies,
@@ -117,7 +116,7 @@ impl Chain {
     }
 }
 
-fn seen_in_fleet(former: &ClusterMonitor, now: Now) -> Former {
+fn seen(former: &ClusterMonitor, now: Now) -> Former {
     let own = former.health.verdict();
     if own.quorum() {
         Former::Reached
