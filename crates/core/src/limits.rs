@@ -368,6 +368,8 @@ pub const IDLE_OFFSETS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_
 pub const MESH_TOPIC_CHANGE: Duration = Duration::from_secs(35);
 /// How long a heartbeat or a list waits for one chain of a mesh. Two rounds end before a client gives up, which is after 30 s by default.
 pub const MESH_CALL: Duration = Duration::from_secs(10);
+/// How long an unknown member waits for a chain that it may not need: a lookup of the coordinator, and as much for its answer.
+pub const MESH_RECOVERY_CALL: Duration = LOOKUP_WAIT.saturating_mul(2);
 /// Transactional producers of a mesh that are remembered as replaced, 16 bytes each. An older one has to abort instead of being fenced.
 pub const REPLACED_PRODUCERS: usize = 10_000;
 /// Filters in a DeleteAcls request to a mesh. Each is a request to each chain, whose answer is held until all have come.

@@ -9,10 +9,10 @@ use crate::{
 };
 use pointsman_core::{
     config::{ChainConfig, ClusterConfig, Config, Positions, Replication, StateConfig, split_cluster_name},
-    limits::{COPY_START_WAIT, EPOCH_MARGIN},
+    limits::{COPY_CHECK_WAIT, COPY_START_WAIT, EPOCH_MARGIN},
 };
 use pointsman_socket::Dialer;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -50,7 +50,7 @@ pub(in super::super) async fn restore(
     dialer: &Dialer,
 ) -> Result<Option<State>, String> {
     let reads_copies = stored.is_none() || !matches!(config.state, StateConfig::Etcd(_));
-    let mut state = stored.clone();
+    let (mut state, mut hanging) = (stored.clone(), BTreeSet::new());
     for (at, of) in config.virtual_clusters.iter().enumerate() {
         let mut shared = stored.as_ref().map_or(0, |stored| stored.generation);
         for place in 0.. {
@@ -93,7 +93,8 @@ pub(in super::super) async fn restore(
             if of.positions != Positions::OneLog || !reads_copies {
                 continue;
             }
-            let Found { newest, silent } = find(config, (&id, &chain), own.is_some(), dialer).await?;
+            let Found { newest, silent } =
+                find(config, (&id, &chain), own.is_some(), &mut hanging, dialer).await?;
             let generation = own.and(stored.as_ref()).map_or(0, |stored| stored.generation);
             let Some((copy, cluster)) = newest.filter(|(copy, _)| copy.generation >= generation) else {
                 continue;
@@ -137,21 +138,29 @@ fn has_closed_spans(chain: &ChainState) -> bool {
 }
 
 /// Asks all clusters of a chain. Without a stored state one of them must have a copy, or all must say that they have none.
+/// `hanging`: the clusters for which a chain has waited in vain. A further chain with a stored state does not wait for them again.
 async fn find(
     config: &Config,
     (id, chain): (&ChainId, &ChainConfig),
     is_stored: bool,
+    hanging: &mut BTreeSet<String>,
     dialer: &Dialer,
 ) -> Result<Found, String> {
     let deadline = Instant::now() + COPY_START_WAIT;
     loop {
-        let mut reads = JoinSet::new();
+        let (mut reads, mut found, begun) = (JoinSet::new(), Found::default(), Instant::now());
         for cluster in config.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.name)) {
+            if is_stored && hanging.contains(split_cluster_name(&cluster.name).0) {
+                found.silent.push((cluster.name.clone(), "it has not answered for another chain".into()));
+                continue;
+            }
             let (cluster, id, dialer) = (cluster.clone(), id.clone(), dialer.clone());
-            reads.spawn(async move { (read(&cluster, &id, &dialer).await, cluster.name) });
+            reads.spawn(async move { (read(&cluster, &id, &dialer).await, cluster.name, begun.elapsed()) });
         }
-        let mut found = Found::default();
-        for (copy, cluster) in reads.join_all().await {
+        for (copy, cluster, time) in reads.join_all().await {
+            let name = split_cluster_name(&cluster).0;
+            hanging.remove(name);
+            hanging.extend((copy.is_err() && time >= COPY_CHECK_WAIT).then(|| name.to_owned()));
             let newest = found.newest.as_ref().map_or(0, |(copy, _)| copy.generation);
             match copy {
                 Ok(Some(copy)) if copy.generation > newest => found.newest = Some((copy, cluster)),

@@ -2,6 +2,8 @@
 //!
 //! The coordinators have a member's real epochs and assignments, and a heartbeat with all fields has the rest. So the member is rebuilt from
 //! both, and keeps its partitions. A commit that comes first rebuilds what it needs, and stores nothing.
+//!
+//! The member's sessions run out meanwhile. So a silent chain is waited for only briefly, unless it may have assigned a topic of the request.
 
 use super::{
     Answers, Asked, Call, Hints, Next, Target, Then, former_chains, is_retriable, partitions_by_id,
@@ -12,6 +14,7 @@ use crate::{
         cross_chain::member::{Member, Partitions},
         members::{Place, Standing},
     },
+    limits::MESH_RECOVERY_CALL,
     log::ClusterId,
     rules::{Side, commits},
     snapshot::ChainIndex,
@@ -47,13 +50,13 @@ pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
     };
     let mut recovery = Recovery { asked: asked.clone(), request, epoch, groups: BTreeMap::new() };
     let chains = recovery.chains();
-    let calls = chains.iter().map(|chain| recovery.describe(*chain)).collect();
+    let call = |chain: &ChainIndex| Call { wait: Some(MESH_RECOVERY_CALL), ..recovery.describe(*chain) };
+    let calls = chains.iter().map(call).collect();
     let then = move |answers: Answers| {
-        let group = |answer: Option<Struct>| {
-            answer?.structs("Groups").find(|group| !is_retriable(group.i16("ErrorCode"))).cloned()
-        };
-        recovery.groups = chains.into_iter().zip(answers.into_iter().map(group)).collect();
-        if recovery.is_heartbeat() { recovery.heartbeat(begin) } else { recovery.commit(begin) }
+        recovery.note_groups(&chains, &answers);
+        let silent = chains.into_iter().zip(answers).filter(|(_, answer)| answer.is_none());
+        let needed = silent.map(|(chain, _)| chain).filter(|chain| recovery.needs(*chain)).collect();
+        recovery.wait_for(needed, begin)
     };
     Next::Ask(calls, Then::new(then))
 }
@@ -109,9 +112,43 @@ impl Recovery {
         if self.is_heartbeat() {
             return asked.live_chains().collect();
         }
-        let names: Vec<_> =
-            self.request.structs("Topics").filter_map(|topic| asked.name_of(topic, "Name")).collect();
+        let names = self.topics();
         asked.chains().filter(|chain| names.iter().any(|name| asked.keeps_offsets(*chain, name))).collect()
+    }
+
+    /// The topics that the request commits, owns, or subscribes to by name.
+    fn topics(&self) -> Vec<Arc<str>> {
+        let topics = self.request.structs("Topics").chain(self.request.structs("TopicPartitions"));
+        let names = topics.filter_map(|topic| self.asked.name_of(topic, "Name"));
+        names.chain(subscribed(&self.request).map(Arc::from)).collect()
+    }
+
+    /// Whether a silent chain may have assigned a topic of the request. A former chain has not, if the member subscribes on the present one.
+    fn needs(&self, chain: ChainIndex) -> bool {
+        let is_on_present = |name: &str| {
+            let present = self.asked.virtual_cluster.chain_of(name);
+            let listed = present.and_then(|present| self.listed_on(present));
+            listed.is_some_and(|member| subscribed(member).any(|topic| topic == name))
+        };
+        self.topics().iter().any(|name| self.asked.keeps_offsets(chain, name) && !is_on_present(name))
+    }
+
+    /// Asks these chains again, for as long as the request itself would wait. Then serves it.
+    fn wait_for(mut self, chains: Vec<ChainIndex>, begin: Begin) -> Next {
+        let calls = chains.iter().map(|chain| self.describe(*chain)).collect();
+        let then = move |answers: Answers| {
+            self.note_groups(&chains, &answers);
+            if self.is_heartbeat() { self.heartbeat(begin) } else { self.commit(begin) }
+        };
+        Next::Ask(calls, Then::new(then))
+    }
+
+    fn note_groups(&mut self, chains: &[ChainIndex], answers: &[Option<Struct>]) {
+        for (chain, answer) in chains.iter().zip(answers) {
+            let mut groups = answer.iter().flat_map(|answer| answer.structs("Groups"));
+            let group = groups.find(|group| !is_retriable(group.i16("ErrorCode")));
+            self.groups.insert(*chain, group.cloned());
+        }
     }
 
     fn describe(&self, chain: ChainIndex) -> Call {

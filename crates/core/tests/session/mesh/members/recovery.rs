@@ -1,7 +1,8 @@
 //! A member that joined through another process keeps its partitions.
 
-use super::{ALL, Client, EVERYTHING, WITHOUT_C2, World, encode, migrate};
+use super::{ALL, Client, EVERYTHING, WITHOUT_C2, World, decode, encode, migrate};
 use crate::{
+    harness::Sent,
     mesh::groups::{commit, committed},
     one_log::{PRIMARY, SECONDARY, SPANS},
 };
@@ -23,6 +24,86 @@ fn resend(client: &mut Client) {
 fn restart(world: &mut World, client: &mut Client) {
     world.rig.restart_mesh();
     resend(client);
+}
+
+fn answer(world: &mut World, requests: Vec<Sent>) {
+    for sent in requests {
+        let chain = &mut world.chains[sent.to.chain as usize];
+        let body = if sent.key == 69 { chain.describe() } else { chain.heartbeat(&sent.body) };
+        world.rig.answer(&sent, &body);
+    }
+}
+
+/// Sends a heartbeat, and lets a second pass in which `c2` is silent. Returns the requests that it has not answered.
+fn heartbeat_while_c2_hangs(world: &mut World, client: &Client) -> Vec<Sent> {
+    let request = client.changed.clone().with("GroupId", "g").with("MemberId", client.id);
+    world.rig.ask(68, 1, &request.with("MemberEpoch", client.epoch));
+    let mut unanswered = Vec::new();
+    for time in [2 * limits::LOOKUP_WAIT, Now::ZERO] {
+        let (to_c2, others): (Vec<_>, _) = world.rig.sent().into_iter().partition(|sent| sent.to.chain == 1);
+        unanswered.extend(to_c2);
+        answer(world, others);
+        world.rig.wait(time);
+    }
+    unanswered
+}
+
+/// A member joins, and keeps its partitions over a restart although `c2` hangs.
+fn assert_recovers_without_c2(mut world: World, mut client: Client) {
+    let all_fields = client.changed.clone();
+    world.step(&mut client);
+    world.rig.restart_mesh();
+    client.changed = all_fields.with("TopicPartitions", encode(&client.owned));
+
+    heartbeat_while_c2_hangs(&mut world, &client);
+
+    let reply = world.rig.reply();
+    assert_eq!((reply.i16("ErrorCode"), reply.i32("MemberEpoch")), (0, client.epoch));
+    assert_eq!(reply.nested("Assignment").map(decode), Some(client.owned));
+}
+
+#[test]
+fn a_member_does_not_wait_for_a_hanging_chain_that_it_does_not_read() {
+    assert_recovers_without_c2(World::new(), Client::new("m", &["apples"]));
+}
+
+#[test]
+fn a_member_with_a_regular_expression_does_not_wait_for_a_hanging_chain_that_it_does_not_read() {
+    let mut client = Client::new("m", &[]);
+    client.changed.set("SubscribedTopicRegex", "apples");
+    assert_recovers_without_c2(World::new(), client);
+}
+
+#[test]
+fn a_member_does_not_wait_for_the_hanging_former_chain_of_its_topic() {
+    let mut world = World::new();
+    migrate(&mut world.rig, ["c2", "c3"], 2);
+    assert_recovers_without_c2(world, Client::new("m", &["apples", "apricots"]));
+}
+
+#[test]
+fn a_heartbeat_without_the_subscription_does_not_wait_for_a_hanging_chain() {
+    let (mut world, mut client) = World::with_member();
+    world.rig.restart_mesh();
+    world.rig.introduce("librdkafka");
+    client.changed = Struct::new();
+
+    heartbeat_while_c2_hangs(&mut world, &client);
+
+    assert_eq!(world.rig.reply().i16("ErrorCode"), 16);
+}
+
+#[test]
+fn a_member_waits_for_a_slow_chain_that_it_reads() {
+    let (mut world, mut client) = World::with_member();
+    restart(&mut world, &mut client);
+    let late = heartbeat_while_c2_hangs(&mut world, &client);
+
+    answer(&mut world, late);
+
+    let heartbeats = world.rig.sent();
+    answer(&mut world, heartbeats);
+    assert_eq!(world.rig.reply().nested("Assignment").map(decode), Some(client.owned));
 }
 
 #[test]
