@@ -132,6 +132,9 @@ impl Chain {
         } else if let Some(state) = state {
             handover.members = Arc::new(Members::restore_listed(&state.stale_members, now));
         }
+        if let Some(cluster) = state.filter(|state| !state.failover.trailing).and_then(last_active) {
+            handover.members.note_former_cluster(cluster);
+        }
         if let Some(state) = state.filter(|_| one_log.is_none() && !replication.keeps_offsets()) {
             note_restart(&handover.members, state);
             if let Some(age) = failback_age(state) {
@@ -490,12 +493,17 @@ impl Chain {
 /// Notes where a former process has left consumers, and whether it has just moved them there.
 fn note_restart(members: &Members, state: &ChainState) {
     let terms = state.switches.iter().rev().filter_map(|switch| Some((switch.to.as_deref()?, switch)));
-    let mut pairs = terms.clone().zip(terms.clone().skip(1));
+    let mut pairs = terms.clone().zip(terms.skip(1));
     let moved = pairs.find_map(|((to, switch), (before, _))| (to != before).then_some(switch));
     let recent = moved.filter(|switch| age(switch) < INHERITED_MEMBERS);
-    if let Some(cluster) = terms.map(|(to, _)| to).next().or(state.failover.active.as_deref()) {
+    if let Some(cluster) = last_active(state) {
         members.note_restart(cluster, recent.map(|switch| switch.generation));
     }
+}
+
+/// The cluster that is active in a state, or was before its fence.
+fn last_active(state: &ChainState) -> Option<&str> {
+    state.switches.iter().rev().find_map(|switch| switch.to.as_deref()).or(state.failover.active.as_deref())
 }
 
 fn age(switch: &SwitchStatus) -> Duration {

@@ -203,6 +203,7 @@ impl Members {
         if table.active.as_ref().is_some_and(|(active, newest)| active == cluster || *newest > since) {
             return;
         }
+        table.inheritance.note_active(cluster);
         if let Some((before, _)) = table.active.replace((cluster.clone(), since)) {
             table.left.insert(before, since);
             table.switched = None;
@@ -226,6 +227,9 @@ impl Members {
         if before.is_none_or(|old| old.since != since || old.has_claims() != member.has_claims()) {
             table.share_join(&key, &member);
             table.inheritance.note_change(group);
+            if member.heartbeat_api().is_some() {
+                table.give_up_elsewhere(cluster, group, &member);
+            }
         }
 
         if members.len() >= limits::MEMBERS_OF_GROUP {
@@ -273,8 +277,12 @@ impl Members {
     /// clusters, so `serving` may still list it from an earlier term.
     pub(crate) fn joined_on(&self, serving: &Arc<str>, group: &str, id: &str) -> Option<(Arc<str>, u64)> {
         let mut table = self.table();
-        let here = table.find(serving, group, id).map(|member| (serving.clone(), member.since));
-        if here.as_ref().is_some_and(|(_, since)| *since >= table.left(serving)) {
+        let left = table.left(serving);
+        let here = table.find(serving, group, id);
+        // A new process knows of no switch that has left `serving`, and has its members of that time as recalled ones.
+        let is_current = here.as_ref().is_some_and(|member| !member.is_stale(left));
+        let here = here.map(|member| (serving.clone(), member.since));
+        if is_current {
             return here;
         }
         let others: Vec<Arc<str>> = table.left.keys().filter(|other| *other != serving).cloned().collect();

@@ -126,7 +126,7 @@ impl Session {
                 self.remove_stale_members(id, to, out);
             }
             Some(ApiKey::CONSUMER_GROUP_HEARTBEAT | ApiKey::STREAMS_GROUP_HEARTBEAT) => {
-                self.release_instance_id(id, to, &frame, out);
+                self.release_former_self(id, to, &frame, out);
             }
             Some(ApiKey::FETCH) => {
                 self.end_own_session(id, to, &mut frame);

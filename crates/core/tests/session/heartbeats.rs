@@ -85,6 +85,24 @@ fn a_static_member_releases_its_instance_id_before_it_joins() {
     }
 }
 
+#[test]
+fn a_member_whose_join_is_fenced_leaves_before_its_next_one() {
+    for (key, version) in [(68, 1), (88, 0)] {
+        let mut rig = rig();
+        passed(&mut rig, (key, version), 0, FENCED_MEMBER_EPOCH);
+
+        rig.ask(key, version, &heartbeat("m", 0));
+
+        let sent = rig.sent();
+        let asked = sent.iter().map(|of| (of.body.str("MemberId"), of.body.i32("MemberEpoch")));
+        assert_eq!(Vec::from_iter(asked), [("m", -1), ("m", 0)]);
+        rig.answer(&sent[0], &Struct::new().with("MemberId", "m").with("MemberEpoch", -1));
+        rig.answer(&sent[1], &Struct::new().with("MemberId", "m").with("MemberEpoch", 7));
+        assert_eq!(rig.reply().i32("MemberEpoch"), 7);
+        assert_eq!(passed(&mut rig, (key, version), 0, 0).i16("ErrorCode"), 0, "a later join goes alone");
+    }
+}
+
 /// A process that was started again has not seen who joined: it learns it from the first heartbeat that a cluster accepts.
 #[test]
 fn a_member_is_known_by_any_heartbeat_that_its_cluster_accepted() {

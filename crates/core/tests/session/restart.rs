@@ -1,7 +1,9 @@
 //! Group members over a restart with one log per partition: they commit where they come from, and no group waits for a stale one.
 
 use crate::{
-    group_offsets::{CONSUMER_GROUP_HEARTBEAT, Kept, SIDING, UNKNOWN_MEMBER_ID, World, after_an_outage},
+    group_offsets::{
+        CONSUMER_GROUP_HEARTBEAT, Kept, NOT_COORDINATOR, SIDING, UNKNOWN_MEMBER_ID, World, after_an_outage,
+    },
     one_log::{FETCH, ONE, PRIMARY, SECONDARY, SPANS, fetch_at},
 };
 use pointsman_core::{
@@ -9,7 +11,7 @@ use pointsman_core::{
     log::Clusters,
 };
 use pointsman_wire::value::Struct;
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 const JOIN_GROUP: i16 = 11;
 const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
@@ -171,6 +173,37 @@ fn a_member_that_joins_by_heartbeats_commits_where_it_comes_from() {
         assert_eq!(world.beat("one", 1, Some(&[])).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
         world.beats("one");
         assert_eq!(world.position(), 150);
+    }
+}
+
+/// The primary still lists its former self, with the same epoch and perhaps other partitions.
+#[test]
+fn a_member_that_joins_by_heartbeats_joins_again_if_a_new_process_fails_back() {
+    let mut world = World::empty();
+    world.beats("one");
+    world.switch(SPANS, |_| {});
+    world.restart(&SavedMembers::default());
+    world.rig.view.home().members.note_former_cluster(&world.rig.secondary.name);
+
+    world.switch_home(BACK);
+
+    let codes = [1, 1, 0, 1].map(|epoch| world.beat("one", epoch, None).i16("ErrorCode"));
+    assert_eq!(codes, [UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID, 0, 0]);
+}
+
+#[test]
+fn an_unknown_member_repeats_one_heartbeat_if_the_former_process_has_just_failed_back() {
+    for (returned, first) in [(Some(Duration::ZERO), NOT_COORDINATOR), (None, 0)] {
+        let mut world = World::empty();
+        world.beats("one");
+        world.switch(SPANS, |_| {});
+        world.switch_home(BACK);
+
+        world.restart(&SavedMembers::default());
+        world.rig.view.home().members.note_former_term(3, returned);
+
+        let codes = [1, 1].map(|epoch| world.beat("one", epoch, None).i16("ErrorCode"));
+        assert_eq!(codes, [first, 0]);
     }
 }
 

@@ -56,6 +56,10 @@ pub(super) struct Inheritance {
     doubted_from: Option<u64>,
     /// Until when the active cluster may list members of an earlier term that no state has.
     doubted_until: Now,
+    /// The cluster on which a former process has served groups last, and until when its members may appear.
+    former: Option<(Arc<str>, Now)>,
+    /// This process has served groups on another cluster.
+    has_moved: bool,
     /// The stale members may have changed since the state was stored.
     has_news: bool,
     /// The groups that have members in the stored state, and the `home` of that state.
@@ -76,6 +80,11 @@ impl Inheritance {
     /// A member of this group has joined or left.
     pub(super) fn note_change(&mut self, group: &str) {
         self.has_news |= self.stored.0.contains(group);
+    }
+
+    /// Sessions serve groups on this cluster.
+    pub(super) fn note_active(&mut self, cluster: &Arc<str>) {
+        self.has_moved |= self.former.as_ref().is_some_and(|(former, _)| former != cluster);
     }
 }
 
@@ -125,6 +134,19 @@ impl Members {
     /// Whether an unknown member may have joined before the term that began in this generation, on a cluster that still lists its former self.
     pub(crate) fn predates(&self, since: u64) -> bool {
         self.table().inheritance.doubted_from.is_some_and(|first| first <= since)
+    }
+
+    /// A former process has served groups on this cluster last.
+    pub fn note_former_cluster(&self, cluster: &str) {
+        let Table { inheritance, now, .. } = &mut *self.table();
+        inheritance.former = Some((cluster.into(), *now + INHERITED_MEMBERS));
+    }
+
+    /// Whether an unknown member has missed a switch, because this process has left the cluster of the former one.
+    pub(crate) fn has_left_former_cluster(&self) -> bool {
+        let Table { inheritance, now, journal, .. } = &*self.table();
+        let is_recent = inheritance.former.as_ref().is_some_and(|(_, until)| now < until);
+        inheritance.has_moved && is_recent && journal.is_none()
     }
 
     /// The members that are stale in a state. `home`: its active cluster, and the generation that took a cluster in last; `None`: nobody
@@ -310,6 +332,20 @@ impl Member {
 mod tests {
     use super::{super::Join, *};
     use pointsman_wire::ApiKey;
+
+    #[test]
+    fn a_member_has_joined_last_on_the_cluster_that_a_new_process_leaves() {
+        let (former, a, b) = (Members::default(), Arc::<str>::from("a"), Arc::<str>::from("b"));
+        let beats = Join::Heartbeat { api: ApiKey::CONSUMER_GROUP_HEARTBEAT, owns: Some(true) };
+        former.joined(&a, "g", "one", 1, beats);
+        let members = Members::restore(&former.saved(Some((&b, 0))), Now::ZERO);
+        members.activated(&b, 3);
+        members.joined(&b, "g", "one", 3, beats);
+
+        members.activated(&a, 5);
+
+        assert_eq!(members.joined_on(&a, "g", "one"), Some((b, 3)));
+    }
 
     #[test]
     fn only_stale_members_are_stored() {

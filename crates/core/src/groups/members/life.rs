@@ -167,7 +167,7 @@ impl Member {
         (self.is_recalled, self.is_reset) = (true, true);
     }
 
-    /// A classic member has committed, and begins to join.
+    /// It will commit here no more: a classic member begins to join, or another one has joined elsewhere.
     pub(super) fn give_up(&mut self) {
         self.owns = false;
     }

@@ -3,9 +3,24 @@
 //! A coordinator gives partitions to those who have joined, without waiting for others. So nobody joins again before all have given up what
 //! they had, for a limited time.
 
-use super::{Join, Member, Members, Step};
+use super::{Join, Member, Members, Step, Table};
 use crate::Now;
 use std::sync::Arc;
+
+impl Table {
+    /// A member that has joined on a cluster has no partitions of its former ones, even if it never said so, as after a failover. Until it is
+    /// removed there, its group would wait for it, and those clusters would refuse the group's commits.
+    pub(super) fn give_up_elsewhere(&mut self, cluster: &Arc<str>, group: &str, member: &Member) {
+        let others: Vec<Arc<str>> = self.left.keys().filter(|other| *other != cluster).cloned().collect();
+        for other in &others {
+            if let Some(former) = self.find(other, group, &member.id)
+                && former.since < member.since
+            {
+                former.give_up();
+            }
+        }
+    }
+}
 
 impl Members {
     /// A cluster has accepted the heartbeat of a classic member. If it joined through a former process, it counts as one of generation `since`.
@@ -172,6 +187,19 @@ mod tests {
         assert!(members.have_rejoined(3, 110 * S), "it is silent");
         members.gave_up(&b, "classic", "of a former process");
         assert!(members.have_rejoined(3, 101 * S));
+    }
+
+    #[test]
+    fn a_member_that_has_joined_elsewhere_is_not_awaited_and_can_be_removed() {
+        let ((members, b), a) = (after_switch(), Arc::<str>::from("a"));
+        let join = Join::Heartbeat { api: ApiKey::CONSUMER_GROUP_HEARTBEAT, owns: Some(true) };
+        members.left(&a, "g", "idle");
+        assert!(!members.has_stale(&a, "g"), "both may still commit there");
+
+        members.joined(&b, "g", "one", 3, join);
+
+        assert!(members.has_stale(&a, "g"));
+        assert_eq!(members.revoke(&b, "g", "two", Some(false), 101 * S), Step::Rejoin);
     }
 
     #[test]

@@ -15,11 +15,16 @@
 //! logs go on over a switch, consumers are first assigned nothing, as in any rebalance: they commit, give up what they had, and confirm that.
 //! Only then do they receive error 25. They keep their partitions until they have validated their positions (`reconciliation.rs`).
 //!
+//! After a restart, a cluster can accept an unknown member as its former self, and never send it that one's assignment. So the member gets
+//! error 25 if this process has switched. With one log and a failback shortly before the restart, it may well be valid. It then gets
+//! one error after which its library sends a full heartbeat. The response to that has the assignment.
+//!
 //! franz-go takes a new id after error 25. A cluster that lists its former id would keep the partitions for that one until it times out. So
 //! it gets 110 (FENCED_MEMBER_EPOCH) instead, after which it rejoins under the same id.
 //!
 //! A cluster that still lists a static member refuses its join with UNRELEASED_INSTANCE_ID, which ends the application. So each join of a
 //! static member follows a leave under its own member id. That releases only its former self: another holder of the instance id stays.
+//! Some coordinators refuse the join of any member that they list, with error 110, until its session times out. Then its next join follows a leave too.
 
 use crate::{
     Now,
@@ -103,14 +108,18 @@ impl Session {
         (epoch > 0).then_some(answer)
     }
 
-    /// Takes a heartbeat that is about to be sent. If a static member joins with it, its former self leaves first.
-    pub(crate) fn release_instance_id(&mut self, id: ExchangeId, to: Peer, frame: &[u8], out: &mut Output) {
+    /// Takes a heartbeat that is about to be sent. If a member joins with it that may be refused, its former self leaves first.
+    pub(crate) fn release_former_self(&mut self, id: ExchangeId, to: Peer, frame: &[u8], out: &mut Output) {
         let Some(exchange) = self.exchange_of(id).filter(|of| of.scan.member_epoch == Some(0)) else {
             return;
         };
         let Some(join) = exchange.decode(frame) else { return };
-        let mut leave = Struct::new().with("MemberEpoch", LEAVES_FOR_A_WHILE);
-        for field in ["GroupId", "MemberId", "InstanceId"] {
+        let mut leave = match join.str("InstanceId") {
+            "" if self.member.is_listed => Struct::new().with("MemberEpoch", LEAVES),
+            "" => return,
+            instance => Struct::new().with("MemberEpoch", LEAVES_FOR_A_WHILE).with("InstanceId", instance),
+        };
+        for field in ["GroupId", "MemberId"] {
             match join.str(field) {
                 "" => return,
                 text => leave.set(field, text),
@@ -129,7 +138,11 @@ impl Session {
     }
 
     /// Takes note of a cluster's answer to a heartbeat. Returns the answer for the client where it is another one.
-    pub(crate) fn note_heartbeat(&self, id: ExchangeId, frame: &[u8]) -> Result<Option<Struct>, DecodeError> {
+    pub(crate) fn note_heartbeat(
+        &mut self,
+        id: ExchangeId,
+        frame: &[u8],
+    ) -> Result<Option<Struct>, DecodeError> {
         let Some(exchange) = self.exchange_of(id) else { return Ok(None) };
         let scan = &exchange.scan;
         let (Some(epoch), Some(group)) = (scan.member_epoch, scan.keys.first()) else { return Ok(None) };
@@ -143,18 +156,28 @@ impl Session {
         let owns = assignment.map(|assignment| !assignment.array("TopicPartitions").is_empty());
         let join = Join::Heartbeat { api: exchange.rule.key, owns };
         let cluster = &active.cluster.name;
-        match code_for(Some(epoch), code) {
+        let mut other = code_for(Some(epoch), code);
+        match other {
             0 if epoch < 0 => self.members().left(cluster, group, member),
             0 if epoch > 0 && self.may_predate_return(active, group, member) => {
                 self.members().joined(cluster, group, member, 0, join);
                 self.members().recall(cluster, group, member);
             }
-            0 => self.members().joined(cluster, group, member, self.joined_now(active), join),
+            0 => {
+                if epoch > 0 {
+                    let sender = (exchange.rule.key, &*group, member);
+                    other = self.doubt_heartbeat(active, sender, owns.is_some()).unwrap_or(0);
+                }
+                if other != error::UNKNOWN_MEMBER_ID {
+                    self.members().joined(cluster, group, member, self.joined_now(active), join);
+                }
+            }
             _ => {}
         }
-        let other = code_for(Some(epoch), code);
         let answer =
             Struct::new().with("ErrorCode", other).with("MemberId", member).with("MemberEpoch", epoch.min(0));
+        // In a mesh the member's own rule repeats the join.
+        self.member.is_listed = epoch == 0 && code == error::FENCED_MEMBER_EPOCH && !self.client.is_branch;
         Ok((other != code).then_some(answer))
     }
 }

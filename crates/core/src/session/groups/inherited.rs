@@ -54,6 +54,29 @@ impl Session {
         self.awaits_groups() && self.inheriting().is_some() && self.is_unknown(active, group, member)
     }
 
+    /// The error for an unknown member whose heartbeat the cluster has accepted, if the cluster may mean its former self (`heartbeats.rs`).
+    pub(super) fn doubt_heartbeat(
+        &self,
+        active: &Term,
+        (key, group, member): (ApiKey, &str, &str),
+        has_assignment: bool,
+    ) -> Option<i16> {
+        // One log keeps its positions valid. In a mesh the member's own rule asks for its assignment.
+        let is_in_step = has_assignment && self.virtual_cluster.home().one_log.is_some();
+        if is_in_step || self.client.is_branch || !self.is_unknown(active, group, member) {
+            None
+        } else if self.members().has_left_former_cluster() {
+            Some(error::UNKNOWN_MEMBER_ID)
+        } else if !self.members().predates(active.since) {
+            None
+        } else if key == ApiKey::STREAMS_GROUP_HEARTBEAT {
+            // It cannot ask for its tasks again.
+            Some(error::UNKNOWN_MEMBER_ID)
+        } else {
+            Some(self.client.quirks.full_heartbeat_error)
+        }
+    }
+
     /// Takes a JoinGroup that is about to leave for its coordinator.
     pub(crate) fn inherit_at_join(&mut self, to: Peer, frame: &[u8], out: &mut Output) {
         let Some(serving) = self.inheriting() else { return };

@@ -30,6 +30,8 @@ pub(crate) struct Member {
     since_heartbeat: stale_positions::SinceHeartbeat,
     /// Its coordinator has removed it, for example for an offset reset, and it has no new assignment yet.
     was_removed: bool,
+    /// Its coordinator has refused its join by a heartbeat, because it still lists the member.
+    is_listed: bool,
     last: Option<Box<reset::LastAsMember>>,
     succession: Option<Box<succession::Succession>>,
     /// A cluster has refused the short session timeout of a request for a member id.
