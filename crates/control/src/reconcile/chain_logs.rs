@@ -8,6 +8,7 @@ mod in_sync;
 mod kept;
 mod late;
 mod mirroring;
+mod neighbours;
 mod objections;
 mod places;
 mod preparation;
@@ -59,6 +60,7 @@ pub(crate) struct ChainLogs {
     clusters: Option<Clusters>,
     logs: Logs,
     borrowed: borrowed::Borrowed,
+    neighbours: Option<neighbours::Neighbours>,
     /// A switch has taken effect since a migration last began to hold produces.
     pub(crate) has_switched: bool,
     pub(super) passed: Arc<Passed>,
@@ -145,6 +147,7 @@ impl ChainLogs {
             clusters: saved.clusters,
             logs: saved.logs,
             borrowed: borrowed::Borrowed::default(),
+            neighbours: None,
             has_switched: false,
             passed: Arc::new(Passed::restore(saved.passed)),
             measured: None,
@@ -394,17 +397,16 @@ impl ChainLogs {
     /// The `next` generation makes all groups join again. Replicated logs need none, unless the cluster may have commits of migrated topics
     /// that would count as newer than those of the present `term`.
     pub(super) fn take_in_empty(&mut self, cluster: ClusterId, [term, next]: [u64; 2]) -> bool {
-        let holds = |log: &Log| log.end_on(cluster).is_some();
-        if self.logs.iter().any(|(_, logs)| logs.iter().any(holds)) {
+        if self.own_logs().any(|log| log.end_on(cluster).is_some()) {
             return false;
         }
         self.kept.remove(&cluster);
         let has_migrated = self.logs.iter().any(|(topic, _)| self.is_migrated(topic));
+        let are_replicated = self.own_logs().next().is_some() && self.own_logs().all(Log::is_replicated);
         if let Some(clusters) = &mut self.clusters {
             // No group has read anything there that others could get again.
             let joining = clusters.joining;
-            let keeps_groups = !self.logs.is_empty()
-                && self.logs.iter().all(|(_, logs)| logs.iter().all(Log::is_replicated))
+            let keeps_groups = are_replicated
                 && (!has_migrated
                     || self.seen_live.get(&cluster).is_some_and(|seen| *seen <= term.max(clusters.newest())));
             clusters.take_in(cluster, if keeps_groups { clusters.newest() } else { next });

@@ -1,7 +1,7 @@
 //! The logs of migrated topics between their placements and the chains with `positions: one_log`: see `docs/decisions/0032-one-flat-log.md`.
 
 use super::{chain::Chain, migrated_chains::places, virtual_cluster::VirtualCluster};
-use pointsman_core::{Now, log::migration::Placements};
+use pointsman_core::{Now, log::migration::Placements, routes::ChainIndex};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Gives the placements what switches have made of their logs, and the chains what jobs have. It precedes each snapshot and each switch of logs.
@@ -28,14 +28,22 @@ pub(super) fn exchange(virtual_clusters: &mut [VirtualCluster], chains: &mut [Ch
                 }
             }
         }
-        for (index, chain) in chains.iter_mut().filter(|chain| chain.is_of(&of.config.name)).enumerate() {
+        let sharing: Vec<Vec<ChainIndex>> = own.iter().map(|chain| neighbours(chain, &own)).collect();
+        let members = chains.iter_mut().filter(|chain| chain.is_of(&of.config.name));
+        for (index, (chain, others)) in members.zip(sharing).enumerate() {
             if let Some(logs) = &mut chain.one_log {
+                logs.set_neighbours(of.routes.as_ref(), ChainIndex(index), others);
                 logs.copiers.former.clear();
                 logs.borrow(&of.placements, holder(index));
                 logs.end_departed_copies();
             }
         }
     }
+}
+
+/// The chains of a virtual cluster that have a common cluster with one of them.
+fn neighbours(chain: &Chain, own: &[&Chain]) -> Vec<ChainIndex> {
+    (0..own.len()).filter(|at| chain.shares_cluster(own[*at])).map(ChainIndex).collect()
 }
 
 /// Follows `positions`, and converts the placements of an older state.

@@ -112,15 +112,18 @@ impl ChainLogs {
     }
 
     /// Forgets the ids of topics that have left, where a cluster has lost them and no log refers to it. It can then get a new copy.
-    /// Returns whether there is news for the placements or the state.
+    /// Spans and places that another chain has taken over are that chain's concern. Returns whether there is news for the placements or the state.
     pub(super) fn forget_lost_copies(&mut self, cluster: ClusterId, topology: &Topology) -> bool {
-        if self.copiers.views.is_none() || self.departed().next().is_none() {
+        if self.departed().next().is_none() {
             return false;
         }
-        let mut has_news = false;
+        let (name, mut has_news) = (self.name(cluster), false);
         for topic in self.topics.deleted(cluster, topology).iter().filter(|topic| self.logs.has_left(topic)) {
             let logs = self.logs.of(topic).unwrap_or_default();
-            if logs.iter().all(|log| log.end_on(cluster).is_none()) {
+            if self.borrowed.placements.has_handed_over(topic, self.borrowed.holder, &name) {
+                Arc::make_mut(&mut self.topics).forget_id(cluster, topic);
+                has_news = true;
+            } else if self.copiers.views.is_some() && logs.iter().all(|log| log.end_on(cluster).is_none()) {
                 // Otherwise the next snapshot drops the places first.
                 if logs.iter().all(|log| log.places(cluster).is_none()) {
                     Arc::make_mut(&mut self.topics).forget_id(cluster, topic);

@@ -253,10 +253,10 @@ fn has_changed(logs: &mut ChainLogs, standby: &ClusterMonitor) -> bool {
     let is_up = standby.health.verdict().standing == Standing::Quorum && logs.is_live(name);
     let Some(id) = logs.id(name).filter(|_| is_up) else { return false };
     let mut spans = logs.logs().clone();
-    // No switch gives them spans.
+    // No switch gives them spans, or no client of this chain reads them.
     logs.logs()
         .iter()
-        .filter(|(topic, _)| logs.logs().has_left(topic))
+        .filter(|(topic, _)| logs.logs().has_left(topic) || logs.is_of_neighbour(topic))
         .for_each(|(topic, _)| spans.remove(topic));
     logs.late.found(&spans, id, &standby.shared) || !deleted(logs, id, standby).is_empty()
 }

@@ -59,7 +59,7 @@ impl Plan {
             let (offsets, is_back) = (&cluster.shared.ends, is_replicated || !before.is_live(id));
             let ends = offsets.all();
             if id == before.home {
-                switch.topics = cluster.has_topics.then(|| logs.with_grown(id, topics(cluster)));
+                switch.topics = cluster.has_topics.then(|| own(logs, logs.with_grown(id, topics(cluster))));
                 switch.polled = ends.clone();
             }
             if id == before.home
@@ -74,7 +74,7 @@ impl Plan {
                 }
             }
             if id == to {
-                switch.likely = topics(cluster);
+                switch.likely = own(logs, topics(cluster));
             }
             let serves = match cluster.health.verdict().standing {
                 // Groups would wait for its coordinators.
@@ -125,6 +125,12 @@ impl Plan {
 /// The present as [`ChainSwitch::seconds`].
 fn seconds() -> u32 {
     u32::try_from((Clock::unix_ms() / 1000).saturating_sub(FIXED_DAY)).unwrap_or(u32::MAX)
+}
+
+/// Leaves out the topics of other chains. One with a log stays, because a switch takes a missing topic for an empty one.
+fn own(logs: &ChainLogs, mut topics: BTreeMap<Arc<str>, usize>) -> BTreeMap<Arc<str>, usize> {
+    topics.retain(|topic, _| !logs.is_of_neighbour(topic) || logs.logs().of(topic).is_some());
+    topics
 }
 
 /// Tells a switch which topics are compacted.

@@ -76,6 +76,12 @@ impl Placements {
         self.numbers_of(cluster).skip(1).find(|id| of.standbys.get(id) == Some(&holder))
     }
 
+    /// Whether a cluster belongs to another chain now, and the chain of a holder has kept neither spans nor places there.
+    pub fn has_handed_over(&self, topic: &str, holder: ClusterId, cluster: &str) -> bool {
+        let logs = self.former_logs(topic).unwrap_or_default();
+        self.alias(topic, holder, cluster).is_some_and(|alias| logs.iter().all(|log| !log.uses(alias)))
+    }
+
     /// The holder of the chain to which a cluster belongs for a topic, unless the cluster is a holder itself.
     pub fn owner(&self, topic: &str, cluster: &str) -> Option<ClusterId> {
         self.topics.get(topic)?.standbys.get(&self.find(cluster)?).copied()

@@ -76,6 +76,17 @@ fn a_target_with_all_clusters_of_the_source_takes_its_copies_over() {
 }
 
 #[test]
+fn a_chain_hands_a_cluster_over_unless_it_keeps_its_copies_there() {
+    for (target, standby, expected) in [("second dr old", "old", true), ("second new dr", "dr", false)] {
+        let mut all = with_log("0:0:0:|1/1//0:1:0:");
+
+        migrate(&mut all, ("first old dr", 5), (target, if expected { 5 } else { 0 }), (standby, 5));
+
+        assert_eq!(all.has_handed_over(TOPIC, all.find("first").unwrap(), "dr"), expected);
+    }
+}
+
+#[test]
 fn a_deletion_on_a_standby_stops_before_the_records_of_another_chain() {
     let log: Log = "0:0:0:5;5:16386:0:3;8:0:5:".parse().unwrap();
     assert_eq!([3, 5, 6].map(|start| log.first_left(ClusterId(0), start)), [3, 5, 9].map(Some));
