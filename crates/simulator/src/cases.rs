@@ -67,6 +67,12 @@ const RARE: &[Case] = &[
     case("destroyed-for-good", plain, &[DESTROY]),
     case("former-chain-is-destroyed-twice", mesh, &[MIGRATE, DESTROY, RETURN.pause(8_000), DESTROY]),
     case("migration-back-to-a-replaced-cluster", mesh, &[MIGRATE, DESTROY, RETURN, MIGRATE]),
+    case(
+        "migration-back-to-a-replaced-shared-cluster",
+        crossed,
+        &[MIGRATE, SWITCH, MIGRATE, DESTROY_SECOND, RETURN, MIGRATE],
+    ),
+    case("return-on-crossed-chains", crossed, &[lose(Ending::Hangs), RETURN.pause(10_000)]),
     case("reset-before-a-loss", plain, &[Step::of(Event::Reset).pause(0), lose(Ending::Sudden), RETURN]),
     case("drain-after-cut-connections", switch_points, &[QUIET.fault(0, CUT).pause(110), SWITCH]),
     case("write-after-a-switch", plain, &[Step::of(Event::Switch { chain: 0, strays: true }), SWITCH]),

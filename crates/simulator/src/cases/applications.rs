@@ -58,6 +58,26 @@ pub(super) const ALL: &[Case] = &[
         &[SWITCH.fault_at(LOGS_MADE, 0, Fault::CrashLeader)],
     ),
     case(
+        "lone-instance-dies-in-a-switch",
+        |usual| with(usual, engine(Some(100))),
+        &[SWITCH.fault_at("switch: an operator's command", 1, Fault::Disk(Duration::from_millis(500)))],
+    ),
+    case(
+        "member-returns-to-its-former-self",
+        heartbeating,
+        &[SWITCH.pause(300), Step::of(Event::Reset).pause(0), FAIL, RETURN.pause(0)],
+    ),
+    case(
+        "switch-back-after-a-restart",
+        heartbeating,
+        &[SWITCH.pause(0), QUIET.fault(0, CRASH).pause(4_000), SWITCH.pause(3_000)],
+    ),
+    case(
+        "restart-while-the-other-chain-hangs",
+        |usual| Setup { is_replicated: false, ..super::crossed(heartbeating(usual)) },
+        &[lose(Ending::Hangs).fault(0, Fault::Restart { instance: 0, down: Duration::from_secs(4) }), RETURN],
+    ),
+    case(
         "static-member-comes-back",
         |usual| {
             with(usual, Variety { protocol: GroupProtocol::Consumer, is_static: true, ..Variety::default() })
@@ -71,14 +91,12 @@ pub(super) const ALL: &[Case] = &[
     ),
     case(
         "stale-member-blocks-copied-commits",
-        |usual| with(usual, Variety { protocol: GroupProtocol::Consumer, ..Variety::default() }),
+        heartbeating,
         &[FAIL.pause(10_000), RETURN.fault(30, CRASH).pause(8_500), FAIL.fault(10, RESTART), RETURN.pause(0)],
     ),
     case(
         "stale-member-on-a-shared-cluster",
-        |usual| {
-            super::crossed(with(usual, Variety { protocol: GroupProtocol::Consumer, ..Variety::default() }))
-        },
+        |usual| super::crossed(heartbeating(usual)),
         &[FAIL.pause(10_000), RETURN.fault(30, CRASH).pause(8_500), FAIL.fault(10, RESTART), RETURN.pause(0)],
     ),
     case(
@@ -125,6 +143,10 @@ pub(super) const ALL: &[Case] = &[
 
 fn with(usual: Setup, variety: Variety) -> Setup {
     Setup { variety, ..plain(usual) }
+}
+
+fn heartbeating(usual: Setup) -> Setup {
+    with(usual, Variety { protocol: GroupProtocol::Consumer, ..Variety::default() })
 }
 
 fn classic_static(usual: Setup) -> Setup {

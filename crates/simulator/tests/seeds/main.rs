@@ -2,6 +2,7 @@
 
 mod clean_copies;
 mod dialects;
+mod restarts;
 mod timestamps;
 
 use pointsman_core::log::Rule;
