@@ -94,11 +94,14 @@ pub(super) async fn caught_up(
                 link.target.asker.extents(take(&mut idle), reads_of_copies)
             );
             let lost = copied.into_iter().find_map(|(ref log @ (ref topic, index), copied)| {
-                let what = match ends.get(topic, index) {
-                    Some(end) => (end < copied).then_some("has lost records"),
-                    None => link.target.leader(log).is_ok().then_some("does not report the end"),
-                };
-                Some(format!("the standby {} of partition {index} of topic {topic}", what?))
+                match ends.get(topic, index) {
+                    Some(end) => (end < copied).then(|| {
+                        format!("the standby has lost records of partition {index} of topic {topic}")
+                    }),
+                    None => link.target.leader(log).is_ok().then(|| {
+                        format!("the standby does not report the end of partition {index} of topic {topic}")
+                    }),
+                }
             });
             if let Some(lost) = &lost {
                 why.clone_from(lost);

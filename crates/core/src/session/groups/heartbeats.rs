@@ -165,7 +165,7 @@ impl Session {
             }
             0 => {
                 if epoch > 0 {
-                    let sender = (exchange.rule.key, &*group, member);
+                    let sender = (exchange.rule.key, group, member);
                     other = self.doubt_heartbeat(active, sender, owns.is_some()).unwrap_or(0);
                 }
                 if other != error::UNKNOWN_MEMBER_ID {
